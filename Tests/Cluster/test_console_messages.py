@@ -8,6 +8,7 @@ import pytest
 
 from browser import DESKTOP, PHONE, SCREENSHOTS, Keys, inspect
 from cluster import eventually
+from command import Chronik
 from test_console_changes import Office
 
 pytestmark = pytest.mark.xdist_group("console-messages")
@@ -97,7 +98,7 @@ def test_a_decoder_is_kept_in_the_address_and_applies_everywhere(office):
         "42 00 00 00 00 00 00 00 2a"])
     inspect(browser, "number-keys")
     browser.fill("Fields", "key = 42" + Keys.ENTER)
-    browser.wait("No messages match", "choose its decoder")
+    browser.wait_column("Messages", "Key", ["42 00 00 00 00 00 00 00 2a"])
     browser.choose("Key decoder", "64-bit integer")
     browser.wait_column("Messages", "Key", ["42"])
     browser.fill("Fields", "")
@@ -146,6 +147,11 @@ def test_avro_times_are_shown_beside_their_numbers(office):
     assert json.loads(record["value"]["decoded"]["json"]["data"]) == {
         one[0]: one[3] for one in fields}
     assert json.loads(record["value"]["display"]["data"]) == {one[0]: one[4] for one in fields}
+    for query in [{"filter": NOON_TEXT}, {"where": f"value.at = {NOON_TEXT}"},
+                  {"where": "value.day > 2023-11-01 and value.day < 19677"}]:
+        assert records(office, "visits", **query) == [record]
+    for time in [NOON, NOON_TEXT]:
+        assert records(office, "visits", where=f"value.at != {time}") == []
     office.show("topics/visits")
     office.browser.wait(f'"at":"{NOON_TEXT}"')
     office.browser.click("Partition 0, offset 0")
@@ -173,6 +179,54 @@ def test_filters_have_alternatives_patterns_and_quoted_names(office):
     office.browser.fill("Fields", "key = or and (key = b" + Keys.ENTER)
     office.browser.wait("at character 14: this ( is not closed; add a )", within="[role=alert]")
     assert office.browser.errors() == [400]
+
+
+@pytest.mark.parametrize("start", ["newest", "start"])
+def test_a_search_goes_on_to_the_end_and_can_be_cancelled(office, start):
+    browser, topic = office.browser, f"haystack-{start}"
+    values = ["\0\0\0\x63\x63?", "needle", *["hay"] * 220_000, "needle"]
+    create(office, topic, {"value": "first"})
+    Chronik(CHRONIK_BROKERS=office.kafka["bootstrap.servers"]).run(
+        "produce", topic, input="\n".join(values))
+    office.show(f"topics/{topic}?tab=messages&from={start}")
+    browser.wait("50 messages")
+    # The requests that continue a search wait until the test lets them go.
+    browser.run("""const send = fetch;
+        const gate = new Promise((open) => {
+            window.letGo = () => { window.fetch = send; open(); };
+        });
+        window.fetch = (path, options) => (/[?&](cursor|before)=/.test(path)
+            ? gate.then(() => send(path, options)) : send(path, options));""")
+    browser.fill("Filter", "absent" + Keys.ENTER)
+    browser.wait("Searching…", "to go")
+    assert 0 < browser.run("return document.querySelector('progress').value") < 1
+    inspect(browser, "search-running")
+    browser.click("Cancel")
+    browser.wait("Search cancelled", "The rest has not been searched")
+    browser.run("letGo()")
+    browser.click("Scan on")
+    browser.wait("No messages so far", "offset 1 is not decoded")
+    browser.fill("Filter", "needle" + Keys.ENTER)
+    browser.wait_column("Messages", "Value", ["needle", "needle"])
+
+
+def test_the_download_is_produced_again_unless_it_is_truncated(office):
+    chronik = Chronik(CHRONIK_BROKERS=office.kafka["bootstrap.servers"])
+    create(office, "saved", {"key": b"", "value": None}, {"value": "\ufeffé\r\n" * 2000},
+           {"key": long(7), "value": bytes(range(256)), "headers": [("a", None), ("a", b"\xff")]})
+    office.do("topic/create", topic="loaded")
+    office.show("topics/saved")
+    office.browser.wait("3 messages")
+    office.browser.devtools("Browser.setDownloadBehavior", behavior="allow",
+                            downloadPath=str(office.directory))
+    office.browser.click("Download")
+    path = office.directory / "saved.jsonl"
+    saved = eventually(lambda: path.exists() and path.read_bytes(), "it is saved")
+    chronik.run("produce", "loaded", "--input", "json", input=saved)
+    assert records(office, "loaded", max_bytes=20_000) == records(office, "saved", max_bytes=20_000)
+    listed = "\n".join(map(json.dumps, records(office, "saved")))
+    said = chronik.run("produce", "loaded", "--input", "json", input=listed, code=1).stderr
+    assert "line 2 has a truncated value" in said
 
 
 def test_a_record_is_copied_with_and_without_the_clipboard_api(office):

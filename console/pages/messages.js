@@ -17,6 +17,8 @@ const SCAN_RECORDS = 50;
 const KEPT_RECORDS = 500;
 const TAIL_RECORDS = 100;
 const TAIL_MS = 500;
+/** Of the problems that a search has passed, which may be one in every request. */
+const KEPT_PROBLEMS = 5;
 /** A tail that is still behind after so many requests skips to the end. */
 const CATCH_UP_REQUESTS = 5;
 /** The node scans no more partitions at once. */
@@ -30,6 +32,11 @@ const VALUE_DECODERS = DECODERS.filter(([value]) => !value.includes("window"));
 
 /** @typedef {Api.Operations["GET topics/{topic}/records"]["parameters"]} Query */
 
+/**
+ * @typedef {{is: "reading" | "tailing" | "stopped" | "cancelled"}
+ *     | {is: "failed", failure: Failure}} State
+ */
+
 /** What one scan or tail has found. A new one takes its place, which ends this one. */
 class Reading {
     /** @param {Query} query */
@@ -42,6 +49,11 @@ class Reading {
         this.records = [];
         /** @type {Api.Records["problems"]} */
         this.problems = [];
+        /**
+         * The first places at which records were passed without being searched.
+         * @type {Api.Records["problems"]}
+         */
+        this.skipped = [];
         /** @type {Api.Records["open_transactions"]} */
         this.openTransactions = [];
         this.cursor = "";
@@ -52,8 +64,9 @@ class Reading {
         this.older = null;
         this.isAtEnd = false;
         this.scanned = 0;
+        this.remaining = 0;
         this.skips = 0;
-        /** @type {{is: "reading" | "tailing" | "stopped"} | {is: "failed", failure: Failure}} */
+        /** @type {State} */
         this.state = { is: "reading" };
     }
 
@@ -63,34 +76,41 @@ class Reading {
         return { topic, filter, where, isolation, limit, key_decoder, value_decoder };
     }
 
-    /** The next records: from the query's position at first, and then after the last. */
-    next() {
+    /** The next records: from the query's position at first, and then beyond the last. */
+    next(limit = this.query.limit) {
+        const { selection, older, cursor, query } = this;
+        const place = older ? { before: older } : cursor && { cursor };
         return request("GET topics/{topic}/records",
-            this.cursor ? { ...this.selection, cursor: this.cursor } : this.query);
+            place ? { ...selection, ...place, limit } : { ...query, limit });
     }
 
-    /** @param {Api.Records} found @param {number} kept */
+    /** Where the next request continues. */
+    get position() {
+        return this.older || this.cursor;
+    }
+
+    /**
+     * The records that were read first make room.
+     * @param {Api.Records} found @param {number} kept
+     */
     add(found, kept) {
-        this.records = [...this.records, ...found.records].slice(-kept);
-        this.cursor = found.cursor;
-        this.note(found);
-    }
-
-    /** Reads the page before the oldest record; the newest ones make room for it. */
-    async addOlder() {
-        const found = await request("GET topics/{topic}/records",
-            { ...this.selection, before: this.older || undefined });
-        this.records = [...found.records, ...this.records].slice(0, KEPT_RECORDS);
-        this.note(found);
-    }
-
-    /** @param {Api.Records} found */
-    note(found) {
-        this.problems = found.problems;
+        this.records = this.older
+            ? [...found.records, ...this.records].slice(0, kept)
+            : [...this.records, ...found.records].slice(-kept);
+        this.problems = found.problems.filter((one) => !one.skipped);
+        this.skipped = [...this.skipped, ...found.problems.filter((one) => one.skipped)]
+            .slice(0, KEPT_PROBLEMS + 1);
         this.openTransactions = found.open_transactions;
+        this.cursor = found.cursor;
         this.older = found.older;
         this.isAtEnd = found.at_end;
         this.scanned += found.scanned;
+        this.remaining = found.remaining;
+    }
+
+    /** Whether there are records that the search could not look at. */
+    get hasGaps() {
+        return this.problems.length + this.skipped.length + this.openTransactions.length > 0;
     }
 }
 
@@ -186,17 +206,31 @@ export class MessageViewer {
         this.visit.set(Object.fromEntries(LINKED.map((key, at) => [key, values[at]])));
     }
 
-    /** @param {Reading} reading */
+    /**
+     * Goes on until it has a page of matches or is at the end; the node limits each request.
+     * @param {Reading} reading
+     */
     async scan(reading) {
-        reading.state = { is: "reading" };
+        const state = /** @type {const} */ ({ is: "reading" });
+        const goesOn = () =>
+            reading.state === state && reading === this.reading && !this.visit.hasEnded;
+        reading.state = state;
         try {
-            if (reading.older) await reading.addOlder();
-            else reading.add(await reading.next(), KEPT_RECORDS);
-            reading.state = { is: "stopped" };
+            for (let wanted = SCAN_RECORDS; goesOn();) {
+                const { position: before } = reading;
+                const found = await reading.next(wanted);
+                if (!goesOn()) return;
+                reading.add(found, KEPT_RECORDS);
+                wanted -= found.records.length;
+                const isOver = found.at_end || (reading.query.from === "newest" && !found.older);
+                if (isOver || wanted === 0) reading.state = { is: "stopped" };
+                this.visit.redraw();
+                if (reading.position === before) await pause(TAIL_MS);
+            }
         } catch (error) {
-            reading.state = { is: "failed", failure: asFailure(error) };
+            if (goesOn()) reading.state = { is: "failed", failure: asFailure(error) };
+            this.visit.redraw();
         }
-        this.visit.redraw();
     }
 
     /** @param {Reading} reading */
@@ -232,10 +266,14 @@ export class MessageViewer {
     view(partitions, sendAgain) {
         const { reading } = this;
         this.sendAgain = sendAgain;
+        // The next request of a running search may not have them.
+        const problems = reading.state.is === "reading" ? [] : reading.problems;
         return [
             this.controls(partitions),
-            reading.problems.map((problem) =>
+            [...problems, ...reading.skipped.slice(0, KEPT_PROBLEMS)].map((problem) =>
                 notice("warning", `Partition ${problem.partition}: ${problem.message}`)),
+            reading.skipped.length > KEPT_PROBLEMS
+                && notice("warning", "Further records could not be searched either."),
             !this.isTailing && reading.openTransactions.length > 0 && notice("warning",
                 "An open transaction hides later records: "
                 + reading.openTransactions.slice(0, 5).map((open) =>
@@ -321,7 +359,8 @@ export class MessageViewer {
             this.visit.redraw();
         };
         if (state.is === "failed") return failed(state.failure, resume);
-        if (!reading.cursor && state.is !== "stopped" && reading.skips === 0) return loading();
+        const isWaiting = state.is === "reading" || state.is === "tailing";
+        if (!reading.cursor && isWaiting && reading.skips === 0) return loading();
         const isNewestFirst = isTail || query.from === "newest";
         const searchAgain = () => {
             this.reading = new Reading(query);
@@ -331,6 +370,24 @@ export class MessageViewer {
         const summary = `${format.plural(records.length, "message")} of `
             + `${format.count(reading.scanned)} scanned, `
             + `${isNewestFirst ? "newest" : "oldest"} first`;
+        const cancel = () => {
+            reading.state = { is: "cancelled" };
+            this.visit.redraw();
+        };
+        const { scanned, remaining } = reading;
+        if (state.is === "reading" || state.is === "cancelled") {
+            return [
+                h("div.pager.above", {},
+                    h("span", { role: "status" }, `${summary}; ${format.count(remaining)} to go`),
+                    h("progress", {
+                        "aria-label": "Scanned", value: scanned / Math.max(1, scanned + remaining),
+                    }),
+                    state.is === "reading" ? action("Cancel", cancel) : [
+                        records.length > 0 && action("Download", () => this.download()),
+                        action("Scan on", resume)]),
+                records.length === 0 ? this.nothing() : this.table(isNewestFirst),
+            ];
+        }
         return [
             records.length === 0 ? this.nothing() : this.table(isNewestFirst),
             h("div.pager", {},
@@ -344,20 +401,24 @@ export class MessageViewer {
     }
 
     nothing() {
-        const { query, isAtEnd } = this.reading;
+        const { query, state, hasGaps, isAtEnd } = this.reading;
         if (this.isTailing) {
             return placeholder("overview", "Waiting for messages", "New ones appear here.");
         }
-        if (!isAtEnd) return placeholder("empty", "No messages yet", "There is more to scan.");
+        if (state.is === "reading") {
+            return placeholder("overview", "Searching…", "Matches appear as they are found.");
+        }
+        if (state.is === "cancelled") {
+            return placeholder("warning", "Search cancelled", "The rest has not been searched.");
+        }
+        if (hasGaps || !isAtEnd) {
+            return placeholder("warning", "No messages so far", hasGaps
+                ? "Some records could not be searched; the notes above say which."
+                : "The rest has not been searched.");
+        }
         return query.filter || query.where
-            ? placeholder("empty", "No messages match", [
-                query.from === "newest"
-                    ? "None passes the filters."
-                    : "None from this position on passes the filters.",
-                !query.key_decoder && /\bkey\s*[!<>=]+\s*-?\d|^-?\d+$/.test(
-                    query.where || query.filter || "")
-                    && " To filter by a key that is a binary number, choose its decoder.",
-            ])
+            ? placeholder("empty", "No messages match", query.from === "newest"
+                ? "None passes the filters." : "None from this position on passes the filters.")
             : placeholder("empty", "No messages", "There are none from this position on.");
     }
 
