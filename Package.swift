@@ -384,7 +384,7 @@ for target in package.targets {
 let dataPath: Set = [
     "Bytes", "Platform", "KafkaWire", "RecordMessages", "Compression", "KafkaProtocol", "Raft",
     "WriteAheadLog", "RaftRuntime", "RaftTransport", "TLS", "LogStorage", "NodeCore", "Partitions",
-    "KafkaServer", "RecordAPIs", "WriteCaching", "BucketReplication", "RecordText",
+    "KafkaServer", "RecordAPIs", "WriteCaching", "BucketReplication",
 ]
 
 /// Leaves out the targets that these do not need: one invocation builds one product, or all targets.

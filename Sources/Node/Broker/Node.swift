@@ -249,6 +249,7 @@ package final class Node: Sendable {
     /// Stops taking requests, writes everything into segments and closes the log.
     package func stop() async throws {
         admin.beginStopping()
+        await Task(executorPreference: control.cluster.loop) { [proxy] in await proxy.stop() }.value
         await links.stop()
         await registry.stop()
         await undoLayer.stop()
@@ -256,9 +257,7 @@ package final class Node: Sendable {
         await control.diskWatch?.stop()
         await control.duties?.leave()
         await clients.server.stop()
-        await Task(executorPreference: control.cluster.loop) { [proxy, clients] in
- proxy.stop()
- clients.inside.stop() }.value
+        control.cluster.loop.execute { [clients] in clients.inside.stop() }
         let stops = partitions.shards.map { shard in
             Task.immediate(executorPreference: shard.loop) {
                 await shard.stop(within: Self.flushNanoseconds)

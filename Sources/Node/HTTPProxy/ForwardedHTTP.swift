@@ -52,12 +52,17 @@ struct ForwardedHTTP: BinaryCodable {
 
 extension ProxyCall {
     /// Has another node serve this request, or the same one with another body.
-    func forward(to other: NodeID, body: JSONValue? = nil) async throws -> AdminResponse {
+    func forward(
+        to other: NodeID,
+        body: JSONValue? = nil,
+        within timeout: Int64
+    ) async throws -> AdminResponse {
         var request = request
         if let body { request.body = Array(body.text.utf8) }
+        try reserve(2 * request.body.count)
+        defer { exchange.release(2 * request.body.count) }
         let payload = ByteRope(ForwardedHTTP(caller: caller, request: request).encoded())
         do throws(LongCalls.Failure) {
-            let timeout = Int64.seconds(ProxyLimits.deadlineSeconds - 15)
             let bytes = try await node.clients.calls.call(
                 .httpRequest,
                 payload,

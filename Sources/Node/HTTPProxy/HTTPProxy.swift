@@ -21,9 +21,9 @@ package final class HTTPProxy: ProxyBackend, LongCallHandler, @unchecked Sendabl
     }
 
     /// Ends the consumer instances, and releases the locked jobs.
-    package func stop() {
+    package func stop() async {
         queues.sessions.closeAll()
-        consumers.stop()
+        await consumers.stop(on: node.cluster.loop)
     }
 
     package func respond(
@@ -37,7 +37,11 @@ package final class HTTPProxy: ProxyBackend, LongCallHandler, @unchecked Sendabl
         node.metrics.waiting.add(1)
         let (kind, response) = await serve(request, from: caller, at: .port, in: exchange)
         node.metrics.waiting.add(-1)
-        node.metrics.count(kind, status: response.status, nanoseconds: node.cluster.loop.clock.monotonic - start)
+        node.metrics.count(
+            kind,
+            status: response.status,
+            nanoseconds: node.cluster.loop.clock.monotonic - start
+        )
         return response
     }
 
@@ -46,10 +50,16 @@ package final class HTTPProxy: ProxyBackend, LongCallHandler, @unchecked Sendabl
         var response = ProxyError(.failed, "a forwarded request is malformed").response()
         if let forwarded = try? ForwardedHTTP(decoding: payload) {
             if !node.clients.admitsToData(forwarded.caller) {
-                let message = "a Kafka listener of node \(node.cluster.nodeID) demands a login; log in"
+                let message =
+                    "a Kafka listener of node \(node.cluster.nodeID) demands a login; log in"
                 response = ProxyError(.forbidden, message).response()
             } else if exchange.reserve(payload.count) {
-                response = await serve(forwarded.request, from: forwarded.caller, at: .otherNode, in: exchange).response
+                response = await serve(
+                    forwarded.request,
+                    from: forwarded.caller,
+                    at: .otherNode,
+                    in: exchange
+                ).response
             } else {
                 response = ProxyError.noMemory.response()
             }
@@ -83,7 +93,8 @@ package final class HTTPProxy: ProxyBackend, LongCallHandler, @unchecked Sendabl
     private func serve(_ call: ProxyCall) async throws -> AdminResponse {
         switch call.path.route.kind {
         case .metadata: try await MetadataRoutes(call: call).respond()
-        case .produce where call.path.route == .produceV3: try await ProduceV3.respond(to: call, writer)
+        case .produce where call.path.route == .produceV3:
+            try await ProduceV3.respond(to: call, writer)
         case .produce: try await ProduceV2.respond(to: call, writer)
         case .read: try await ReadRoutes(call: call).records()
         case .events: try await ReadRoutes(call: call).events()

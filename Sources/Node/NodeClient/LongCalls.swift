@@ -26,7 +26,8 @@ package final class LongCalls: NodeCallHandler, @unchecked Sendable {
         let id: UInt64
     }
 
-    private final class Call {
+    private final class Call: @unchecked Sendable {
+        // Unchecked: confined to the first event loop.
         let deadline: MonotonicTime
         /// The other node's, when the call began.
         let incarnation: UInt64?
@@ -103,7 +104,9 @@ package final class LongCalls: NodeCallHandler, @unchecked Sendable {
         }
         await done.wait()
         if case .success(let response) = call.result { return response }
-        Task(executorPreference: cluster.loop) { [self] in _ = await send(ByteRope(), .cancellation, key) }
+        Task(executorPreference: cluster.loop) { [self] in
+            _ = await send(ByteRope(), .cancellation, key)
+        }
         return try (call.result ?? .failure(.lost)).get()
     }
 
@@ -115,9 +118,12 @@ package final class LongCalls: NodeCallHandler, @unchecked Sendable {
 
     /// False unless the other node has taken every part.
     private func send(_ payload: ByteRope, _ kind: LongCallPart.Kind, _ key: Key) async -> Bool {
-        guard let network = cluster.network, var rest = payload.isEmpty ? ByteSlice() : payload.joined()
+        guard let network = cluster.network,
+            var rest = payload.isEmpty ? ByteSlice() : payload.joined()
         else { return false }
-        let (queue, budget) = (senders[key.node] ?? FairQueue(Self.maxPartsInFlight), cluster.memory.budget)
+        let (queue, budget) = (
+            senders[key.node] ?? FairQueue(Self.maxPartsInFlight), cluster.memory.budget
+        )
         senders[key.node] = queue
         budget.addResponses(payload.count)
         await queue.enter()
@@ -130,7 +136,8 @@ package final class LongCalls: NodeCallHandler, @unchecked Sendable {
             rest = rest.dropFirst(bytes.count)
             let part = LongCallPart(id: key.id, kind: kind, isLast: rest.isEmpty, bytes: bytes)
             guard cluster.isLive(key.node),
-                (try? await network.send(Self.call, part, to: key.node, within: Self.partTimeout)) == true
+                (try? await network.send(Self.call, part, to: key.node, within: Self.partTimeout))
+                    == true
             else { return false }
         } while !rest.isEmpty
         return true
@@ -140,7 +147,10 @@ package final class LongCalls: NodeCallHandler, @unchecked Sendable {
     private func receive(_ part: LongCallPart, from node: NodeID) -> Bool {
         let key = Key(node: node, id: part.id)
         switch part.kind {
-        case .cancellation: served.removeValue(forKey: key)?.cancellation.cancel()
+        case .cancellation:
+            let call = served.removeValue(forKey: key)
+            call?.result = .failure(.cancelled)
+            call?.cancellation.cancel()
         case .response:
             guard let call = made[key], call.received.count < Self.maxPayloadBytes else {
                 return false
@@ -164,10 +174,12 @@ package final class LongCalls: NodeCallHandler, @unchecked Sendable {
     private func serve(_ key: Key, by handler: any LongCallHandler) {
         guard let call = served[key] else { return }
         let payload = exchange(&call.received, with: ByteRope()).joined() ?? ByteSlice()
-        Task(executorPreference: cluster.loop) { [self, cancellation = call.cancellation] in
-            let response = await handler.respond(to: payload, cancellation)
-            guard served.removeValue(forKey: key) != nil else { return }
-            if !(await send(response, .response, key)) { cancellation.cancel() }
+        Task(executorPreference: cluster.loop) { [self] in
+            let response = await handler.respond(to: payload, call.cancellation)
+            served[key] = nil
+            // A caller that only this node has taken for dead still waits.
+            guard call.result == nil else { return }
+            if !(await send(response, .response, key)) { call.cancellation.cancel() }
         }
     }
 

@@ -50,10 +50,20 @@ final class ConsumerInstance: @unchecked Sendable {
     private var committed: [TopicPartition: Int64] = [:]
 
     init(_ name: String, _ settings: ConsumerSettings, for call: ProxyCall) {
-        (group, owner, self.settings, lastUse) = (call.path.group, call.caller.principal, settings, call.now)
+        (group, owner, self.settings, lastUse) = (
+            call.path.group, call.caller.principal, settings, call.now
+        )
         // After the loss of its node, an instance of the same name takes over the member's
         // partitions at once. Under a new id it would wait for the old member's session to end.
-        let hashes = (0..<4).map { UInt64(UInt32(bitPattern: Partitioner.murmur2(ByteSlice("\($0) \(name) \(call.caller.principal)")))) }
+        let hashes = (0..<4).map {
+            UInt64(
+                UInt32(
+                    bitPattern: Partitioner.murmur2(
+                        ByteSlice("\($0) \(name) \(call.caller.principal)")
+                    )
+                )
+            )
+        }
         let id = KafkaUUID(high: hashes[0] << 32 | hashes[1], low: hashes[2] << 32 | hashes[3])
         member = ConsumerMembership(group: group, memberID: id, in: call.client)
     }
@@ -67,8 +77,12 @@ final class ConsumerInstance: @unchecked Sendable {
     /// Replaces what is read; a subscription and an assignment exclude each other.
     func read(_ new: Source, for call: ProxyCall) async throws {
         switch (source, new) {
-        case (.topics, .partitions), (.pattern, .partitions), (.partitions, .topics), (.partitions, .pattern):
-            throw ProxyError(.illegalState, "a consumer has a subscription or an assignment; delete its subscription first")
+        case (.topics, .partitions), (.pattern, .partitions), (.partitions, .topics),
+            (.partitions, .pattern):
+            throw ProxyError(
+                .illegalState,
+                "a consumer has a subscription or an assignment; delete its subscription first"
+            )
         default: try await commitIfAutomatic(for: call)
         }
         (source, matches) = (new, nil)
@@ -91,7 +105,9 @@ final class ConsumerInstance: @unchecked Sendable {
             if let matches, matches.version == version { return matches.names }
             let (image, access) = (call.node.cluster.image, call.access(.metadata))
             let names = try await call.work {
-                image.sortedTopics.filter { !$0.isInternal && pattern.matchesWhole($0.name) && access.isVisible($0.name) }.map(\.name)
+                image.sortedTopics.filter {
+                    !$0.isInternal && pattern.matchesWhole($0.name) && access.isVisible($0.name)
+                }.map(\.name)
             }
             matches = (version, names)
             return names
@@ -100,14 +116,16 @@ final class ConsumerInstance: @unchecked Sendable {
 
     /// Keeps the membership alive between requests.
     func heartbeatInBackground(now: MonotonicTime) async {
-        let awaitsCommit = positions.contains { !partitions.contains($0.key) && committed[$0.key] != $0.value }
+        let awaitsCommit = positions.contains {
+            !partitions.contains($0.key) && committed[$0.key] != $0.value
+        }
         guard !awaitsCommit || now - lastUse > Self.revocationGrace else { return }
         // The next request meets the error, if it lasts.
         try? await heartbeat(now: now)
     }
 
     private func heartbeat(now: MonotonicTime) async throws {
-        guard let subscription else { return }
+        guard let subscription, !end.isCancelled else { return }
         // This heartbeat confirms that the revoked partitions are no longer read.
         forgetOtherPartitions()
         let isEager = member.partitions.isEmpty && now - subscription.since < Self.eagerTime
@@ -127,7 +145,10 @@ final class ConsumerInstance: @unchecked Sendable {
     /// Returns records as the items of a JSON list.
     func poll(within wait: Int64, maxBytes: Int64?, for call: ProxyCall) async throws -> String {
         if case .nothing = source {
-            throw ProxyError(.illegalState, "the consumer reads nothing; subscribe it to topics, or assign it partitions")
+            throw ProxyError(
+                .illegalState,
+                "the consumer reads nothing; subscribe it to topics, or assign it partitions"
+            )
         }
         let deadline = call.now + wait
         try await commitIfAutomatic(for: call)
@@ -135,7 +156,9 @@ final class ConsumerInstance: @unchecked Sendable {
             let names = try await topics(for: call)
             if !names.isEmpty || subscription != nil {
                 let image = call.node.cluster.image
-                let ids = Dictionary(names.map { ($0, image.topic($0)?.id ?? .zero) }) { first, _ in first }
+                let ids = Dictionary(names.map { ($0, image.topic($0)?.id ?? .zero) }) { first, _ in
+                    first
+                }
                 subscription = (ids, subscription?.since ?? call.now)
                 try await heartbeat(now: call.now)
             }
@@ -146,7 +169,12 @@ final class ConsumerInstance: @unchecked Sendable {
                 continue
             }
             let before = positions.filter { held.contains($0.key) }
-            var reader = PartitionReader(settings.format, from: before, maxBytes: maxBytes, for: call)
+            var reader = PartitionReader(
+                settings.format,
+                from: before,
+                maxBytes: maxBytes,
+                for: call
+            )
             var frame = Frame()
             // Short enough for the heartbeats, and for a deletion.
             let outcome = try await reader.read(within: min(left, .seconds(2)), in: &frame)
@@ -155,7 +183,9 @@ final class ConsumerInstance: @unchecked Sendable {
                 call.departure.onCancel { [weak self] in self?.rewind(to: before) }
                 return reader.renderer.text
             }
-            if let failure = outcome.failure, failure.code == .overQuota || failure == .noMemory { throw failure }
+            if let failure = outcome.failure, failure.code == .overQuota || failure == .noMemory {
+                throw failure
+            }
             positions.merge(reader.positions) { $1 }
             positions.merge(try await resetOffsets(of: outcome.outOfRange, for: call)) { $1 }
         } while call.now < deadline && !call.departure.isCancelled && !end.isCancelled
@@ -164,7 +194,9 @@ final class ConsumerInstance: @unchecked Sendable {
 
     /// The records of a response that did not reach its client are read again.
     private func rewind(to earlier: [TopicPartition: Int64]) {
-        for (partition, offset) in earlier { positions[partition] = positions[partition].map { min($0, offset) } }
+        for (partition, offset) in earlier {
+            positions[partition] = positions[partition].map { min($0, offset) }
+        }
     }
 
     private func findPositions(for call: ProxyCall) async throws {
@@ -176,16 +208,28 @@ final class ConsumerInstance: @unchecked Sendable {
         positions.merge(stored.merging(reset) { $1 }) { $1 }
     }
 
-    private func resetOffsets(of partitions: [TopicPartition], for call: ProxyCall) async throws -> [TopicPartition: Int64] {
+    private func resetOffsets(
+        of partitions: [TopicPartition],
+        for call: ProxyCall
+    ) async throws -> [TopicPartition: Int64] {
         if settings.reset == .none, let first = partitions.first {
-            throw ProxyError(.offsetOutOfRange, "\(first) has no valid offset, and auto.offset.reset is none; set its position")
+            throw ProxyError(
+                .offsetOutOfRange,
+                "\(first) has no valid offset, and auto.offset.reset is none; set its position"
+            )
         }
-        return try await call.offsets([.earliest, .smallest].contains(settings.reset) ? .earliest : .latest, of: partitions)
+        return try await call.offsets(
+            [.earliest, .smallest].contains(settings.reset) ? .earliest : .latest,
+            of: partitions
+        )
     }
 
     func seek(to offsets: [TopicPartition: Int64]) throws {
         if let other = offsets.keys.sorted().first(where: { !partitions.contains($0) }) {
-            throw ProxyError(.illegalState, "the consumer does not have \(other); assign it, or read until the group has")
+            throw ProxyError(
+                .illegalState,
+                "the consumer does not have \(other); assign it, or read until the group has"
+            )
         }
         positions.merge(offsets) { $1 }
     }
@@ -203,32 +247,47 @@ final class ConsumerInstance: @unchecked Sendable {
     }
 
     func commitPositions(for call: ProxyCall) async throws {
-        try await commit(positions.filter { committed[$0.key] != $0.value }.mapValues { ($0, "") }, for: call)
+        try await commit(
+            positions.filter { committed[$0.key] != $0.value }.mapValues { ($0, "") },
+            for: call
+        )
     }
 
-    func commit(_ offsets: [TopicPartition: (offset: Int64, metadata: String)], for call: ProxyCall) async throws {
+    func commit(
+        _ offsets: [TopicPartition: (offset: Int64, metadata: String)],
+        for call: ProxyCall
+    ) async throws {
         guard !offsets.isEmpty else { return }
         var request = OffsetCommitRequest(group: group, offsets.mapValues(\.offset))
         for (index, topic) in request.topics.enumerated() {
             for (place, entry) in topic.partitions.enumerated() {
                 let partition = TopicPartition(topic: topic.name, partition: entry.partitionIndex)
-                request.topics[index].partitions[place].committedMetadata = offsets[partition]?.metadata
+                request.topics[index].partitions[place].committedMetadata =
+                    offsets[partition]?.metadata
             }
         }
         // Without its id, a removed member's commit would count as one from outside the group.
-        if subscription != nil { (request.memberId, request.generationIdOrMemberEpoch) = (member.id, member.epoch) }
+        if subscription != nil {
+            (request.memberId, request.generationIdOrMemberEpoch) = (member.id, member.epoch)
+        }
         let response = try await call.client.send(request, to: .group(group), versions: 9...9) {
             $0.topics.flatMap(\.partitions).map(\.errorCode)
         }
         for topic in response.topics {
             for entry in topic.partitions {
-                try ClientError.check(entry.errorCode, "committing \(topic.name)-\(entry.partitionIndex)")
+                try ClientError.check(
+                    entry.errorCode,
+                    "committing \(topic.name)-\(entry.partitionIndex)"
+                )
             }
         }
         committed.merge(offsets.mapValues(\.offset)) { $1 }
     }
 
-    func commits(of partitions: [TopicPartition], for call: ProxyCall) async throws -> [TopicPartition: (offset: Int64, metadata: String)] {
+    func commits(
+        of partitions: [TopicPartition],
+        for call: ProxyCall
+    ) async throws -> [TopicPartition: (offset: Int64, metadata: String)] {
         var request = OffsetFetchRequest(group: group, partitions)
         request.requireStable = true
         let response = try await call.client.send(request, to: .group(group), versions: 7...7) {
@@ -240,7 +299,9 @@ final class ConsumerInstance: @unchecked Sendable {
             for entry in topic.partitions {
                 let partition = TopicPartition(topic: topic.name, partition: entry.partitionIndex)
                 try ClientError.check(entry.errorCode, "the offset of \(partition)")
-                if entry.committedOffset >= 0 { found[partition] = (min(entry.committedOffset, .max - 1), entry.metadata ?? "") }
+                if entry.committedOffset >= 0 {
+                    found[partition] = (min(entry.committedOffset, .max - 1), entry.metadata ?? "")
+                }
             }
         }
         return found

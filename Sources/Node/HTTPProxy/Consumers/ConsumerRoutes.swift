@@ -32,13 +32,20 @@ final class ConsumerRoutes: @unchecked Sendable {
 
     private var instances: [Key: ConsumerInstance] = [:]
 
-    /// Without a commit, since nobody knows whether the last records were processed.
-    func stop() {
-        for (_, instance) in instances.sorted(by: {
-            ($0.key.group, $0.key.name) < ($1.key.group, $1.key.name)
-        }) {
-            instance.end.cancel()
+    /// Leaves the groups without a commit, since nobody knows whether the last records were processed.
+    func stop(on loop: EventLoop) async {
+        let all = instances.sorted { ($0.key.group, $0.key.name) < ($1.key.group, $1.key.name) }
+            .map(\.value)
+        guard !all.isEmpty else { return }
+        for instance in all { instance.end.cancel() }
+        // A member that cannot leave in time is removed when its session ends.
+        let done = Signal()
+        _ = loop.schedule(after: .seconds(1)) { done.fire() }
+        Task(executorPreference: loop) {
+            _ = await loop.mapInTasks(all) { await $0.leave() }
+            done.fire()
         }
+        await done.wait()
     }
 
     func respond(to call: ProxyCall) async throws -> AdminResponse {
@@ -55,7 +62,10 @@ final class ConsumerRoutes: @unchecked Sendable {
             guard call.origin == .port, let coordinator else {
                 throw ProxyError(.unavailable, "the group's coordinator is moving; retry")
             }
-            return try await call.forward(to: coordinator)
+            return try await call.forward(
+                to: coordinator,
+                within: .seconds(ProxyLimits.deadlineSeconds - 15)
+            )
         }
         guard call.path.route != .createConsumer else { return try await create(call) }
         guard let instance = instances[Key(group: group, name: call.path.instance)],

@@ -20,6 +20,8 @@ final class QueueRoutes: @unchecked Sendable {
         let topic: String
     }
 
+    /// Longer than a leader waits for a commit, or for a group to start.
+    private static let leaderTimeout = Int64.seconds(20)
     private static let maxReceipts = 2_000
     private static let noJobs = AdminResponse(
         status: 200,
@@ -126,7 +128,11 @@ final class QueueRoutes: @unchecked Sendable {
         _ call: ProxyCall
     ) async throws -> AdminResponse {
         guard leader == call.node.cluster.nodeID else {
-            return try await call.forward(to: leader, body: request.json)
+            return try await call.forward(
+                to: leader,
+                body: request.json,
+                within: request.wait + Self.leaderTimeout
+            )
         }
         var response = Self.noJobs
         response.body = "{\"records\":[\(try await sessions.acquire(request, for: call))]}"
@@ -184,7 +190,11 @@ final class QueueRoutes: @unchecked Sendable {
                 "receipts": .array(receipts.map { .string($0.text) }),
                 "type": .string(outcome.rawValue),
             ])
-            let response = try await call.forward(to: leader, body: body)
+            let response = try await call.forward(
+                to: leader,
+                body: body,
+                within: Self.leaderTimeout
+            )
             guard response.status != 200 else { return [] }
             let json = try RequestJSON(parsing: Array(response.body.utf8))
             error = try ProxyError(described: json)
