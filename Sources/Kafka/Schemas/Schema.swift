@@ -268,12 +268,18 @@ package final class Schema: Sendable {
     /// Decodes what follows the schema's id; for Protobuf that begins with the message indexes.
     package func decode(
         _ payload: ArraySlice<UInt8>,
+        spelling: ProtobufSpelling = .declared,
         limits: SchemaLimits = .standard
     ) throws(SchemaError) -> DecodedPayload {
         guard payload.count <= limits.payloadBytes else {
             throw .limit("the payload has more than \(limits.payloadBytes) bytes")
         }
-        let decoded = try parsed.decode(payload, limits: limits)
+        let decoded =
+            if let protobuf = parsed as? ProtobufSchema {
+                try protobuf.decode(payload, spelling: spelling, limits: limits)
+            } else {
+                try parsed.decode(payload, limits: limits)
+            }
         guard decoded.json.utf8.count <= limits.outputBytes else { throw limits.outputExceeded }
         return decoded
     }

@@ -2,7 +2,17 @@ import Bytes
 import Platform
 import ProtobufWire
 
-/// Writes a message in Protobuf's JSON mapping, with the declared names of its fields.
+/// Which fields a Protobuf message has in JSON, and under which names.
+package enum ProtobufSpelling: Sendable {
+    /// Those that the payload has, under their declared names.
+    case declared
+    /// Also the empty lists and the fields whose zero is not stored, under their JSON names.
+    ///
+    /// Confluent's REST Proxy writes this.
+    case complete
+}
+
+/// Writes a message in Protobuf's JSON mapping.
 struct ProtobufDecoder {
     /// The occurrences of each field, in the order of the payload.
     private typealias Values = [UInt32: [Value]]
@@ -16,12 +26,13 @@ struct ProtobufDecoder {
     }
 
     private let types: ProtobufTypes
+    private let spelling: ProtobufSpelling
     private var budget: Budget
     private(set) var json = ""
     private(set) var omittedFields = 0
 
-    init(types: ProtobufTypes, limits: SchemaLimits) {
-        self.types = types
+    init(types: ProtobufTypes, spelling: ProtobufSpelling, limits: SchemaLimits) {
+        (self.types, self.spelling) = (types, spelling)
         budget = Budget(limits)
     }
 
@@ -153,12 +164,28 @@ struct ProtobufDecoder {
         depth: Int
     ) throws(SchemaError) {
         var separator = isFirst ? "" : ","
-        for (number, found) in values.sorted(by: { $0.key < $1.key }) {
-            guard let field = message.fields[number], let last = found.last else { continue }
-            if field.isImplicit, field.kind.truncated(last.bits) == 0, last.bytes.isEmpty {
-                continue
+        var values = values
+        if spelling == .complete {
+            for (number, field) in message.fields where values[number] == nil && !field.isExtension
+            {
+                try budget.spend()
+                if field.isImplicit || field.isRepeated {
+                    values[number] = field.isRepeated ? [] : [.bits(0)]
+                }
             }
-            try write("\(separator)\"\(field.name)\":")
+        }
+        for (number, found) in values.sorted(by: { $0.key < $1.key }) {
+            guard let field = message.fields[number] else { continue }
+            if spelling == .declared {
+                guard let last = found.last else { continue }
+                if field.isImplicit, field.kind.truncated(last.bits) == 0, last.bytes.isEmpty {
+                    continue
+                }
+            }
+            try write(
+                separator + JSONText.quoted(spelling == .declared ? field.name : field.jsonName)
+                    + ":"
+            )
             separator = ","
             do {
                 try write(field, found, depth: depth + 1)

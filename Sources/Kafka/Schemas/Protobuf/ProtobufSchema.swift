@@ -165,15 +165,23 @@ struct ProtobufSchema: SchemaFormat {
         return try comparison.risks()
     }
 
+    func decode(
+        _ payload: ArraySlice<UInt8>,
+        limits: SchemaLimits
+    ) throws(SchemaError) -> DecodedPayload {
+        try decode(payload, spelling: .declared, limits: limits)
+    }
+
     /// Of two messages that the indexes may select, the second counts only if it alone fits.
     func decode(
         _ payload: ArraySlice<UInt8>,
+        spelling: ProtobufSpelling,
         limits: SchemaLimits
     ) throws(SchemaError) -> DecodedPayload {
         var reader = ProtobufReader(payload.withUnsafeBytes { ByteSlice(copying: $0) })
         let messages = try indexes.messages(selectedBy: &reader).compactMap { types.messages[$0] }
         func decode(as message: ProtobufMessage) throws(SchemaError) -> DecodedPayload {
-            var decoder = ProtobufDecoder(types: types, limits: limits)
+            var decoder = ProtobufDecoder(types: types, spelling: spelling, limits: limits)
             try decoder.write(message, from: [reader.rest], depth: 1)
             var decoded = DecodedPayload(json: decoder.json, messageName: message.name)
             decoded.omittedFields = decoder.omittedFields

@@ -47,6 +47,7 @@ struct ProtobufMember: Sendable {
     let isPacked: Bool
 
     var isImplicit: Bool { if case .implicit = label { !kind.isMessage } else { false } }
+    var isExtension: Bool { name.hasPrefix("[") }
     var isRequired: Bool { if case .required = label { true } else { false } }
     var isRepeated: Bool { if case .repeated = label { true } else { false } }
     var oneof: String? { if case .oneof(let name) = label { name } else { nil } }

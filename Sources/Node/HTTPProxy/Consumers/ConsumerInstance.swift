@@ -224,15 +224,16 @@ final class ConsumerInstance: @unchecked Sendable {
         )
     }
 
-    func seek(to offsets: [TopicPartition: Int64]) throws {
-        if let other = offsets.keys.sorted().first(where: { !partitions.contains($0) }) {
-            throw ProxyError(
-                .illegalState,
-                "the consumer does not have \(other); assign it, or read until the group has"
-            )
-        }
-        positions.merge(offsets) { $1 }
+    func requireHeld(_ partition: TopicPartition) throws {
+        guard !partitions.contains(partition) else { return }
+        throw ProxyError(
+            .illegalState,
+            "the consumer does not have \("\(partition)".wireText.quoted); assign it, or read until the group has"
+        )
     }
+
+    /// The partitions must be held.
+    func seek(to offsets: [TopicPartition: Int64]) { positions.merge(offsets) { $1 } }
 
     // MARK: Offsets
 

@@ -13,6 +13,15 @@ struct ConsumerSettings: Sendable {
         case on = "true", off = "false"
     }
 
+    private static let members: [StaticString] = [
+        "name", "id", "format", "auto.offset.reset", "auto.commit.enable",
+        "consumer.request.timeout.ms", "requestWaitMs",
+    ]
+    /// Confluent's and Karapace's; a response comes with its first record, and the metadata is current.
+    private static let ignoredMembers: [StaticString] = [
+        "fetch.min.bytes", "responseMinBytes", "topic.metadata.refresh.interval.ms",
+    ]
+
     let name: String?
     let format: RecordFormat
     let reset: Reset
@@ -22,18 +31,24 @@ struct ConsumerSettings: Sendable {
 
     init(_ body: RequestJSON) throws {
         do throws(ProxyError) {
-            try body.allow(["name", "id", "format", "auto.offset.reset", "auto.commit.enable", "fetch.min.bytes", "consumer.request.timeout.ms"])
+            try body.allow(Self.members + Self.ignoredMembers)
             let given = body["name"] ?? body["id"]
             name = try given?.text()
-            if let given, let name, !(1...255).contains(name.utf8.count) || !name.utf8.allSatisfy(Self.isPlain) || name.allSatisfy({ $0 == "." }) {
+            if let given, let name,
+                !(1...255).contains(name.utf8.count) || !name.utf8.allSatisfy(Self.isPlain)
+                    || name.allSatisfy({ $0 == "." })
+            {
                 throw given.invalid("1 to 255 letters, digits or characters of -_.:@~")
             }
             format = try body["format"]?.choice() ?? .binary
             reset = try body["auto.offset.reset"]?.choice() ?? .latest
             commitsAutomatically = try body["auto.commit.enable"]?.choice() ?? Switch.on == .on
-            // A response comes as soon as there is a record, whatever this says.
-            _ = try body["fetch.min.bytes"]?.integer(in: -1...Int64(Int32.max))
-            waitMilliseconds = try body["consumer.request.timeout.ms"]?.integer() ?? 1_000
+            for member in Self.ignoredMembers {
+                _ = try body[member]?.integer(in: -1...Int64(Int32.max))
+            }
+            waitMilliseconds =
+                try (body["consumer.request.timeout.ms"] ?? body["requestWaitMs"])?.integer()
+                ?? 1_000
         } catch {
             throw ProxyError(.badConsumerSetting, error.message)
         }

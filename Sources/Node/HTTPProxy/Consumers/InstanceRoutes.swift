@@ -66,8 +66,8 @@ struct InstanceRoutes {
             let asked = try await partitions(in: "partitions").map(\.partition)
             let position: OffsetLookup.Position =
                 call.path.route == .seekToEnd ? .latest : .earliest
-            try instance.seek(
-                to: await call.offsets(
+            instance.seek(
+                to: try await call.offsets(
                     position,
                     of: asked.isEmpty ? instance.partitions.sorted() : asked
                 )
@@ -176,7 +176,7 @@ struct InstanceRoutes {
         guard !offsets.isEmpty else {
             throw ProxyError(.badBody, "the body must be an object with offsets or timestamps")
         }
-        try instance.seek(to: offsets)
+        instance.seek(to: offsets)
     }
 
     /// The entries of a list in the body, each of an existing partition that the caller may read.
@@ -198,6 +198,16 @@ struct InstanceRoutes {
         }
         var found: [(partition: TopicPartition, json: RequestJSON)] = []
         for entries in entries.grouped(by: \.topic) {
+            if [.seek, .seekToBeginning, .seekToEnd].contains(call.path.route) {
+                for entry in entries {
+                    try instance.requireHeld(
+                        TopicPartition(
+                            topic: entry.topic,
+                            partition: Int32(clamping: entry.partition)
+                        )
+                    )
+                }
+            }
             let topic = try await call.topic(entries[0].topic, for: .read)
             found += try entries.map { (try topic.partition($0.partition), $0.json) }
         }

@@ -30,29 +30,48 @@ enum PartEncoder: Sendable {
         for call: ProxyCall
     ) async throws {
         let (registry, caller) = (try call.registry, RegistryCaller(identity: call.caller.identity))
-        func ask(_ method: String, _ path: [String], _ body: JSONValue? = nil) async throws -> Int32
-        {
+        func ask(
+            _ method: String,
+            _ path: [String],
+            _ body: JSONValue? = nil
+        ) async throws -> ExactJSON {
             let request = RegistryRequest(
                 method,
                 ["subjects", subject, "versions"] + path,
                 body: Array((body?.text ?? "").utf8)
             )
-            return try await registry.respond(to: request, as: caller)["id"]?.integerValue.map {
-                Int32(clamping: $0)
-            } ?? -1
+            return try await registry.respond(to: request, as: caller)
         }
-        let id: Int32 =
+        let id: Int64? =
             switch source {
-            case .id(let id): id
-            case .version(let version): try await ask("GET", [version.map { "\($0)" } ?? "latest"])
+            case .id(let id): Int64(id)
+            case .version(let version):
+                try await ask("GET", [version.map { "\($0)" } ?? "latest"])["id"]?.integerValue
             case .text(let text, let type):
                 try await ask(
                     "POST",
                     [],
                     .object(["schema": .string(text), "schemaType": .string(type.rawValue)])
-                )
+                )["id"]?.integerValue
             }
-        self = .schema(try await registry.schema(.id(id), subject: subject, as: caller), part)
+        let found = try await registry.schema(
+            .id(Int32(clamping: id ?? -1)),
+            subject: subject,
+            as: caller
+        )
+        self = .schema(found, part)
+        // Another subject's schema has not passed this one's check of compatibility.
+        guard case .id = source,
+            QualifiedSubject(found.subject).name != QualifiedSubject(subject).name
+        else { return }
+        let aliased = try? await ask("GET", ["latest"])["subject"]?.stringValue
+        guard aliased.map({ QualifiedSubject($0) }) != QualifiedSubject(found.subject) else {
+            return
+        }
+        throw ProxyError(
+            .badSchema,
+            "the schema \(found.id) is no version of the subject \(subject.quoted); register it there first"
+        )
     }
 
     /// Throws if a schema that was found by its id or version is not of the request's format.

@@ -218,7 +218,11 @@ final class RecordRenderer: @unchecked Sendable {
                 )
             else { return "it names no schema" }
             do {
-                output += try found.get().schema.decode(framed.payload, limits: Self.limits).json
+                output += try found.get().schema.decode(
+                    framed.payload,
+                    spelling: .complete,
+                    limits: Self.limits
+                ).json
                     .utf8
             } catch {
                 return (error as? SchemaError)?.description ?? ProxyError(error).message

@@ -5,6 +5,7 @@ import KafkaClient
 import KafkaWire
 import NodeClient
 import Platform
+import Registry
 import SchemaRegistry
 import Schemas
 import Security
@@ -75,7 +76,9 @@ struct ProduceV3: Sendable {
             switch source {
             case .text(let text, let type):
                 record = try await call.work { try? Schema(type, text: text).recordName }
-            case .id: return "\(topic)-\(name.rawValue)"
+            case .id(let id):
+                let caller = RegistryCaller(identity: call.caller.identity)
+                record = try await call.registry.schema(.id(id), as: caller).schema.recordName
             default: break
             }
             guard let record else {
