@@ -41,22 +41,38 @@ package struct Base64: Sendable {
     }
 
     /// Decodes `text`, or returns `nil` unless it is exactly what ``encode(_:)`` would produce.
-    package func decode(_ text: [UInt8]) -> [UInt8]? {
+    package func decode(_ text: [UInt8]) -> [UInt8]? { text.withUnsafeBytes { decode(bytes: $0) } }
+
+    package func decode(bytes text: UnsafeRawBufferPointer) -> [UInt8]? {
         guard !isPadded || text.count % 4 == 0 else { return nil }
         let padding = isPadded ? text.suffix(2).count(where: { $0 == UInt8(ascii: "=") }) : 0
-        var bytes: [UInt8] = []
-        bytes.reserveCapacity(text.count * 3 / 4)
-        var (bits, bitCount) = (0, 0)
-        for digit in text.dropLast(padding) {
-            let value = Int(values[Int(digit)])
-            guard value < 64 else { return nil }
-            bits = bits << 6 | value
-            bitCount += 6
-            guard bitCount >= 8 else { continue }
-            bitCount -= 8
-            bytes.append(UInt8(bits >> bitCount))
-            bits &= (1 << bitCount) - 1
+        let (groups, rest) = (text.count - padding).quotientAndRemainder(dividingBy: 4)
+        guard rest != 1 else { return nil }
+        // Above 63 once a byte is no digit, or the last digit has bits beyond the last byte.
+        var flaws: UInt32 = 0
+        let bytes = values.withUnsafeBufferPointer { values in
+            [UInt8](unsafeUninitializedCapacity: groups * 3 + 2) { bytes, count in
+                func digit(_ index: Int) -> UInt32 {
+                    let value = UInt32(values[Int(text[index])])
+                    flaws |= value
+                    return value
+                }
+                for group in 0..<groups {
+                    let (from, to) = (group &* 4, group &* 3)
+                    let first = digit(from) << 18 | digit(from &+ 1) << 12
+                    let bits = first | digit(from &+ 2) << 6 | digit(from &+ 3)
+                    bytes[to] = UInt8(truncatingIfNeeded: bits >> 16)
+                    bytes[to &+ 1] = UInt8(truncatingIfNeeded: bits >> 8)
+                    bytes[to &+ 2] = UInt8(truncatingIfNeeded: bits)
+                }
+                var bits: UInt32 = 0
+                for index in 0..<rest { bits |= digit(groups * 4 + index) << (18 - 6 * index) }
+                bytes[groups * 3] = UInt8(truncatingIfNeeded: bits >> 16)
+                bytes[groups * 3 + 1] = UInt8(truncatingIfNeeded: bits >> 8)
+                if bits & (rest == 2 ? 0xffff : 0xff) != 0 { flaws = 255 }
+                count = groups * 3 + max(0, rest - 1)
+            }
         }
-        return bitCount < 6 && bits == 0 ? bytes : nil
+        return flaws < 64 ? bytes : nil
     }
 }

@@ -146,7 +146,7 @@ struct RequestJSON: Sendable {
     }
 
     func base64() throws(ProxyError) -> ByteSlice {
-        guard token.kind == .string, let decoded = Base64.standard.decode(try utf8().array) else {
+        guard token.kind == .string, let decoded = try utf8().withUnsafeBytes(Base64.standard.decode(bytes:)) else {
             throw invalid("a string in Base64 with padding; other values need another format, such as json")
         }
         return ByteSlice(decoded)
