@@ -72,6 +72,11 @@ static inline void chronik_mhd_peer(struct MHD_Connection *connection, char *tex
     }
 }
 
+static inline int chronik_mhd_is_completed(enum MHD_RequestTerminationCode code)
+{
+    return code == MHD_REQUEST_TERMINATED_COMPLETED_OK;
+}
+
 static inline int chronik_mhd_is_opened(enum MHD_ConnectionNotificationCode code)
 {
     return code == MHD_CONNECTION_NOTIFY_STARTED;

@@ -27,6 +27,7 @@ package struct AdminRequest: Sendable {
     package var consoleKey: String?
     package var accept: String?
     package var contentType: String?
+    package var userAgent: String?
     /// `Last-Event-ID`, with which a browser resumes server-sent events.
     package var lastEventID: String?
     /// Whether the client uses TLS, to this server or, by `X-Forwarded-Proto`, to a load balancer.

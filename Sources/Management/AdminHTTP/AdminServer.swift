@@ -18,6 +18,8 @@ package final class AdminServer: Sendable {
         package var waitingRequests: Int?
         /// The memory per connection, which also limits the request head.
         package var connectionBytes = 16 << 10
+        /// The same where a head may hold a token or a ticket; by default the largest that listeners accept.
+        package var connectionBytesWithTokens = 128 << 10
         package var bodyBytes = 4 << 10
         /// Time without a byte after which a connection is closed.
         package var idleSeconds = 10
@@ -222,12 +224,13 @@ package final class AdminServer: Sendable {
         return server.respond(exchange, connection)
     }
 
-    private static let complete: MHD_RequestCompletedCallback = { context, _, slot, _ in
+    private static let complete: MHD_RequestCompletedCallback = { context, _, slot, code in
         guard let context, let slot, let held = slot.pointee else { return }
         let server = Unmanaged<AdminServer>.fromOpaque(context).takeUnretainedValue()
         let exchange = Unmanaged<Exchange>.fromOpaque(held).takeRetainedValue()
         slot.pointee = nil
         server.waiting.remove(exchange)
+        if chronik_mhd_is_completed(code) == 0 { exchange.reportLoss(isCertain: true) }
         // The backend may hold the exchange for longer than the descriptor is valid.
         exchange.lease?.stopWaiting()
         if !exchange.hasEnded { exchange.lease?.resize(to: 0) }
@@ -390,6 +393,7 @@ package final class AdminServer: Sendable {
         if exchange.respond(with: response) {
             exchange.lease?.wait(for: .transfer, on: exchange.socket)
         }
+        exchange.reportLoss(isCertain: false)
         let hasBody = response.status != 204
         let made = response.body.withUTF8 { bytes in
             MHD_create_response_from_buffer(

@@ -8,6 +8,11 @@ struct DaemonSocket: ClosableConnection {
     let descriptor: Int32
 
     func close() { shutdown(descriptor, Int32(SHUT_RDWR)) }
+
+    var hasPeerClosed: Bool {
+        var entry = pollfd(fd: descriptor, events: WaitingRequests.peerHasClosed, revents: 0)
+        return poll(&entry, 1, 0) > 0
+    }
 }
 
 /// One request from its first line to the last byte of its response.
@@ -16,7 +21,8 @@ final class Exchange: HTTPExchange {
         case open(reserved: Int, onEnd: (@Sendable () -> Void)?)
         /// The server responds in place of the request's task, which may still hold memory.
         case ended
-        case responded
+        /// `onEnd` is due if the response is not sent whole.
+        case responded(onEnd: (@Sendable () -> Void)?)
     }
 
     /// The request without its body.
@@ -86,9 +92,21 @@ final class Exchange: HTTPExchange {
     func respond(with response: AdminResponse) -> Bool {
         state.withLock { state in
             if case .ended = state { return false }
-            state = .responded
+            if case .open(_, let onEnd) = state { state = .responded(onEnd: onEnd) }
             lease?.resize(to: response.body.utf8.count)
             return true
         }
+    }
+
+    /// Notifies the request's task if its response has failed, or would go to a client that has left.
+    ///
+    /// A write to a socket that its client has closed succeeds, so that is checked before the response.
+    func reportLoss(isCertain: Bool) {
+        let onEnd = state.withLock { state -> (@Sendable () -> Void)? in
+            guard case .responded(let onEnd?) = state, isCertain || socket.hasPeerClosed else { return nil }
+            state = .responded(onEnd: nil)
+            return onEnd
+        }
+        onEnd?()
     }
 }

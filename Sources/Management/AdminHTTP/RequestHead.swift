@@ -28,6 +28,7 @@ extension AdminRequest {
         consoleKey = header("X-Chronik-Console", of: connection)
         accept = header("Accept", of: connection)
         contentType = header("Content-Type", of: connection)
+        userAgent = header("User-Agent", of: connection)
         lastEventID = header("Last-Event-ID", of: connection)
         usesTLS =
             relayed?.isPlain.load(ordering: .relaxed) == false

@@ -24,7 +24,7 @@ final class WaitingRequests: Sendable {
 
     private static let interval = Int64.milliseconds(100)
     /// `POLLRDHUP`, which Glibc's module lacks.
-    private static let peerHasClosed: Int16 = 0x2000
+    static let peerHasClosed: Int16 = 0x2000
 
     private let routes: any HTTPRoutes
     private let worker: Worker

@@ -193,6 +193,7 @@ package final class Node: Sendable {
                 accessControl: clients.accessControl,
                 groups: coordination.groups,
                 registry: registry,
+                maxShareSessions: broker.options.maxShareSessions,
                 metrics: metrics,
                 on: boot.platform
             )

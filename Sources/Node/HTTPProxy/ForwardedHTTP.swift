@@ -63,14 +63,19 @@ extension ProxyCall {
         defer { exchange.release(2 * request.body.count) }
         let payload = ByteRope(ForwardedHTTP(caller: caller, request: request).encoded())
         do throws(LongCalls.Failure) {
-            let bytes = try await node.clients.calls.call(
+            let (id, bytes) = try await node.clients.calls.call(
                 .httpRequest,
                 payload,
                 at: other,
                 within: timeout,
                 departure
             )
-            if let response = try? ForwardedHTTP.response.decode(bytes) { return response }
+            // Only the last response has jobs or records.
+            if let lastForward { departure.forget(lastForward) }
+            lastForward = departure.onCancel { [node] in node.clients.calls.cancel(id, at: other) }
+            if let response = try? ForwardedHTTP.response.decode(bytes) {
+                return response.status == 429 ? response.adding("Retry-After", "1") : response
+            }
         } catch {
             if error == .notSent { throw ProxyError(.unavailable, "node \(other) is down; retry") }
         }

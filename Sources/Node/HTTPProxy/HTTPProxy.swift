@@ -20,6 +20,8 @@ package final class HTTPProxy: ProxyBackend, LongCallHandler, @unchecked Sendabl
         node.clients.calls.register(self, for: .httpRequest)
     }
 
+    package var isCancellableAfterResponse: Bool { true }
+
     /// Ends the consumer instances, and releases the locked jobs.
     package func stop() async {
         queues.sessions.closeAll()

@@ -98,6 +98,6 @@ struct MetadataRoutes {
 extension ProxyCall {
     func requireClusterID() throws(ProxyError) {
         guard path.cluster != node.cache.clusterID else { return }
-        throw ProxyError(.noRoute, "this cluster's id is \(node.cache.clusterID), not \(path.cluster.quoted)")
+        throw ProxyError(.noRoute, "this cluster's id is \(node.cache.clusterID), not \(path.cluster.quotedInput)")
     }
 }

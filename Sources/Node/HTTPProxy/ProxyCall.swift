@@ -25,7 +25,9 @@ final class ProxyCall: @unchecked Sendable {
     let origin: Origin
     let exchange: any HTTPExchange
     let node: ProxyNode
-    private(set) lazy var client = node.clients.client(for: caller)
+    /// The action of ``departure`` that reaches the node to which the request was last forwarded.
+    var lastForward: Int?
+    private(set) lazy var client = client(for: .other)
 
     /// Fires if the response cannot reach the client.
     private(set) lazy var departure: Cancellation = {
@@ -44,6 +46,10 @@ final class ProxyCall: @unchecked Sendable {
     ) {
         (self.request, self.path, self.caller) = (request, path, caller)
         (self.origin, self.exchange, self.node) = (origin, exchange, node)
+    }
+
+    func client(for traffic: NodeClients.Traffic) -> ClusterClient {
+        node.clients.client(for: caller, traffic)
     }
 
     var loop: EventLoop { node.cluster.loop }
@@ -72,15 +78,25 @@ final class ProxyCall: @unchecked Sendable {
     /// Parses the body and runs `read` on it, on the worker unless that takes longer than the work.
     func body<Value: Sendable>(_ read: @escaping @Sendable (RequestJSON) throws -> Value) async throws -> Value {
         guard request.body.count > 16 << 10 else { return try read(RequestJSON(parsing: request.body)) }
-        try reserve(RequestJSON.memory(forBodyOf: request.body.count))
-        return try await work { [bytes = request.body] in try read(RequestJSON(parsing: bytes)) }
+        // The body is copied, and so are the records in it.
+        let copies = 2 * request.body.count
+        try reserve(copies, besides: request.body.count)
+        return try await work { [self] in
+            let body = try RequestJSON(parsing: request.body)
+            try reserve(body.memory, besides: copies + request.body.count)
+            return try read(body)
+        }
     }
 
     func work<Value: Sendable>(_ body: @escaping @Sendable () throws -> Value) async throws -> Value {
         try await node.worker.run { Result { try body() } }.get()
     }
 
-    func reserve(_ bytes: Int) throws {
+    /// Any thread may call it; `held` is what the request has already.
+    func reserve(_ bytes: Int, besides held: Int = 0) throws {
+        guard bytes + held <= node.memory.limit else {
+            throw ProxyError(.tooLarge, "the request needs more than the HTTP port's \(node.memory.limit) bytes of memory; send less, or raise memory.bytes")
+        }
         guard exchange.reserve(bytes) else { throw ProxyError.noMemory }
     }
 
@@ -93,7 +109,7 @@ final class ProxyCall: @unchecked Sendable {
 
     func require(_ operation: AclOperation, on resource: AclResource, for api: APIKey) throws {
         guard let denial = access(api).denial(of: operation, on: resource) else { return }
-        let message = "\(caller.principal) is \(denial.message) \(resource.name.quoted)"
+        let message = "\(caller.principal) is \(denial.message) \(resource.name.quotedInput)"
         throw ProxyError(.forbidden, "\(message.wireText); ask for the ACL")
     }
 
@@ -106,14 +122,14 @@ final class ProxyCall: @unchecked Sendable {
         if let topic = node.cluster.published.read({ $0.topic(name) }) { return topic }
         if operation == .write {
             let code = try await client.metadata(of: [name], creating: true).topics.first?.errorCode
-            let error = ClientError.errorCode(code ?? 0, "creating the topic \(name.quoted)")
+            let error = ClientError.errorCode(code ?? 0, "creating the topic \(name.quotedInput)")
             let missing: [ErrorCode?] = [ErrorCode.none, .unknownTopicOrPartition, .invalidTopicException]
             if !missing.contains(error.code), !error.isRetriable { throw error }
         }
         let isCurrent = await node.cluster.metadata.isCurrent()
         if let topic = node.cluster.image.topic(name) { return topic }
         guard isCurrent else { throw ProxyError(.unavailable, "the metadata has no leader; retry") }
-        throw ProxyError(.noTopic, "there is no topic \(name.wireText.quoted); create it")
+        throw ProxyError(.noTopic, "there is no topic \(name.wireText.quotedInput); create it")
     }
 
     /// The partition in the path.

@@ -56,6 +56,8 @@ struct ProxyError: Error, Equatable {
             self.init(code, "the schema registry says: \(error.message)")
         case ClientError.authentication(let node, _):
             self.init(.forbidden, "a Kafka listener of \(node.host) demands a login; log in")
+        case ClientError.errorCode(ErrorCode.groupIdNotFound.rawValue, let subject, let reason?):
+            self.init(.illegalState, "\(subject): \(reason)".wireText)
         case let error as ClientError:
             let code = error.code.map(Self.code) ?? (error.isRetriable ? .unavailable : .failed)
             self.init(code, "\(error)".wireText + (Self.remedies[code].map { "; \($0)" } ?? ""))
@@ -97,9 +99,4 @@ extension AdminResponse {
     static func v2(_ value: JSONValue, status: Int = 200) -> AdminResponse {
         AdminResponse(status: status, contentType: ProxyRoutes.contentType, body: value.text)
     }
-}
-
-extension String {
-    /// A user's text as an error shows it.
-    var quoted: String { "'\(String(decoding: utf8.prefix(256), as: UTF8.self))'" }
 }

@@ -16,6 +16,7 @@ package final class ProxyNode: @unchecked Sendable {
     let accessControl: AccessControl
     let groups: GroupService
     let registry: RegistryService
+    let maxShareSessions: Int
     let metrics: ProxyMetrics
     package let memory: PortMemory
     private let platform: any HostPlatform
@@ -30,12 +31,13 @@ package final class ProxyNode: @unchecked Sendable {
         accessControl: AccessControl,
         groups: GroupService,
         registry: RegistryService,
+        maxShareSessions: Int,
         metrics: MetricsRegistry,
         on platform: any HostPlatform
     ) {
         (self.cluster, self.cache, self.clients) = (cluster, cache, clients)
         (self.accessControl, self.groups, self.registry) = (accessControl, groups, registry)
-        self.platform = platform
+        (self.maxShareSessions, self.platform) = (maxShareSessions, platform)
         memory = PortMemory(limit: cluster.memory.budget.limit / 8)
         self.metrics = ProxyMetrics(in: metrics, memory: memory)
     }

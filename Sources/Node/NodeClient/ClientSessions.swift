@@ -46,6 +46,8 @@ final class ClientSessions: LongCallHandler, NodeCallHandler, @unchecked Sendabl
         [ForwardedRequest.call.route { request, _ in await self.respond(to: request) }]
     }
 
+    var isCancellableAfterResponse: Bool { false }
+
     var admitsAnonymousToData: Bool { listeners.allSatisfy(\.admitsAnonymousClients) }
 
     func open(for caller: NodeCaller) -> InternalSession {

@@ -23,5 +23,8 @@ package struct IdleCache<Key: Hashable, Value> {
         return value
     }
 
-    package mutating func remove(_ key: Key) { (current[key], previous[key]) = (nil, nil) }
+    @discardableResult
+    package mutating func remove(_ key: Key) -> Value? {
+        current.removeValue(forKey: key) ?? previous.removeValue(forKey: key)
+    }
 }

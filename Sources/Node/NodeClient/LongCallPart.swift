@@ -18,6 +18,8 @@ struct LongCallPart: Sendable, Equatable, BinaryCodable {
     /// Chosen by the caller.
     let id: UInt64
     let kind: Kind
+    /// The number of bytes in earlier parts; without it, a lost beginning would go unnoticed.
+    let offset: UInt32
     let isLast: Bool
     let bytes: ByteSlice
 
@@ -25,6 +27,7 @@ struct LongCallPart: Sendable, Equatable, BinaryCodable {
         Self.init,
         fields: Field(\Self.id),
         Field(\Self.kind, as: kind),
+        Field(\Self.offset),
         Field(\Self.isLast),
         Field(\Self.bytes, as: .rest)
     )

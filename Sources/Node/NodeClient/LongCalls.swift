@@ -7,6 +7,9 @@ import Platform
 
 /// Serves the long calls of one ``LongService``.
 package protocol LongCallHandler: AnyObject, Sendable {
+    /// Whether the caller may report later that it could not pass a response on.
+    var isCancellableAfterResponse: Bool { get }
+
     /// `cancellation` also fires after the return, if the response does not reach the caller.
     func respond(to payload: ByteSlice, _ cancellation: Cancellation) async -> ByteRope
 }
@@ -38,6 +41,10 @@ package final class LongCalls: NodeCallHandler, @unchecked Sendable {
         init(deadline: MonotonicTime, incarnation: UInt64?) {
             (self.deadline, self.incarnation) = (deadline, incarnation)
         }
+
+        func continues(with part: LongCallPart) -> Bool {
+            Int(part.offset) == received.count && received.count < LongCalls.maxPayloadBytes
+        }
     }
 
     private struct WeakHandler {
@@ -64,7 +71,8 @@ package final class LongCalls: NodeCallHandler, @unchecked Sendable {
     private var handlers: [LongService: WeakHandler] = [:]
     private var made: [Key: Call] = [:]
     private var served: [Key: Call] = [:]
-    private var senders: [NodeID: FairQueue] = [:]
+    private var responded = IdleCache<Key, Cancellation>(limit: 8_192, lifetime: .seconds(90))
+    private var senders: [NodeID: Turns] = [:]
     private var isChecking = false
 
     init(_ cluster: ClusterState, on platform: any HostPlatform) {
@@ -84,14 +92,14 @@ package final class LongCalls: NodeCallHandler, @unchecked Sendable {
         return lastID
     }
 
-    /// Needs feature level 6.
+    /// Needs feature level 6; the response comes with the call's id, for ``cancel(_:at:)``.
     package func call(
         _ service: LongService,
         _ payload: ByteRope,
         at node: NodeID,
         within timeout: Int64,
         _ cancellation: Cancellation
-    ) async throws(Failure) -> ByteSlice {
+    ) async throws(Failure) -> (id: UInt64, response: ByteSlice) {
         guard cluster.isLive(node), !cancellation.isCancelled else { throw .notSent }
         let (key, done) = (Key(node: node, id: nextID()), Signal())
         let call = begin(with: node, timeout: timeout)
@@ -103,11 +111,16 @@ package final class LongCalls: NodeCallHandler, @unchecked Sendable {
             end(key, .failure(.lost))
         }
         await done.wait()
-        if case .success(let response) = call.result { return response }
+        if case .success(let response) = call.result { return (key.id, response) }
+        cancel(key.id, at: node)
+        return (key.id, try (call.result ?? .failure(.lost)).get())
+    }
+
+    /// Notifies the handler of a call, also one that has responded, that its response is of no use.
+    package func cancel(_ id: UInt64, at node: NodeID) {
         Task(executorPreference: cluster.loop) { [self] in
-            _ = await send(ByteRope(), .cancellation, key)
+            _ = await send(ByteRope(), .cancellation, Key(node: node, id: id))
         }
-        return try (call.result ?? .failure(.lost)).get()
     }
 
     private func end(_ key: Key, _ result: Result<ByteSlice, Failure>) {
@@ -122,7 +135,7 @@ package final class LongCalls: NodeCallHandler, @unchecked Sendable {
             var rest = payload.isEmpty ? ByteSlice() : payload.joined()
         else { return false }
         let (queue, budget) = (
-            senders[key.node] ?? FairQueue(Self.maxPartsInFlight), cluster.memory.budget
+            senders[key.node] ?? Turns(Self.maxPartsInFlight), cluster.memory.budget
         )
         senders[key.node] = queue
         budget.addResponses(payload.count)
@@ -132,9 +145,9 @@ package final class LongCalls: NodeCallHandler, @unchecked Sendable {
             budget.addResponses(-payload.count)
         }
         repeat {
-            let bytes = rest.prefix(Self.partBytes)
+            let (bytes, offset) = (rest.prefix(Self.partBytes), UInt32(clamping: payload.count - rest.count))
             rest = rest.dropFirst(bytes.count)
-            let part = LongCallPart(id: key.id, kind: kind, isLast: rest.isEmpty, bytes: bytes)
+            let part = LongCallPart(id: key.id, kind: kind, offset: offset, isLast: rest.isEmpty, bytes: bytes)
             guard cluster.isLive(key.node),
                 (try? await network.send(Self.call, part, to: key.node, within: Self.partTimeout))
                     == true
@@ -150,9 +163,9 @@ package final class LongCalls: NodeCallHandler, @unchecked Sendable {
         case .cancellation:
             let call = served.removeValue(forKey: key)
             call?.result = .failure(.cancelled)
-            call?.cancellation.cancel()
+            (call?.cancellation ?? responded.remove(key))?.cancel()
         case .response:
-            guard let call = made[key], call.received.count < Self.maxPayloadBytes else {
+            guard let call = made[key], call.continues(with: part) else {
                 return false
             }
             call.received.append(part.bytes)
@@ -162,7 +175,7 @@ package final class LongCalls: NodeCallHandler, @unchecked Sendable {
                 served[key] != nil || served.count < Self.maxServed
             else { return false }
             let call = served[key] ?? begin(with: node, timeout: timeout)
-            guard call.received.count < Self.maxPayloadBytes else { return false }
+            guard call.continues(with: part) else { return false }
             served[key] = call
             // A slice would keep the transport's whole buffer for as long as the call waits.
             call.received.append(part.bytes.count < 4_096 ? part.bytes.copied() : part.bytes)
@@ -179,6 +192,9 @@ package final class LongCalls: NodeCallHandler, @unchecked Sendable {
             served[key] = nil
             // A caller that only this node has taken for dead still waits.
             guard call.result == nil else { return }
+            if handler.isCancellableAfterResponse {
+                _ = responded.value(of: key, at: cluster.loop.clock.monotonic) { call.cancellation }
+            }
             if !(await send(response, .response, key)) { call.cancellation.cancel() }
         }
     }

@@ -13,6 +13,18 @@ import Security
 ///
 /// It is confined to the first event loop, and so are its clients.
 package final class NodeClients: @unchecked Sendable {
+    /// A quota holds back a whole connection, so the requests of each quota have their own.
+    package enum Traffic: Sendable {
+        case produce, fetch, other
+
+        package init(of api: APIKey) { self = api == .produce ? .produce : api == .fetch ? .fetch : .other }
+    }
+
+    private struct Key: Hashable {
+        let caller: NodeCaller
+        let traffic: Traffic
+    }
+
     private struct Connector: BrokerConnector {
         let caller: NodeCaller
         weak var clients: NodeClients?
@@ -38,7 +50,7 @@ package final class NodeClients: @unchecked Sendable {
     package let calls: LongCalls
     let cluster: ClusterState
     let sessions: ClientSessions
-    private var clients = IdleCache<NodeCaller, ClusterClient>(limit: 2_048, lifetime: .seconds(60))
+    private var clients = IdleCache<Key, ClusterClient>(limit: 2_048, lifetime: .seconds(60))
     private var known: [NodeID: KnownVersions] = [:]
 
     package init(
@@ -72,9 +84,9 @@ package final class NodeClients: @unchecked Sendable {
     package func admitsToData(_ caller: NodeCaller) -> Bool { sessions.admitsToData(caller) }
 
     /// The same client for as long as the caller keeps using it.
-    package func client(for caller: NodeCaller) -> ClusterClient {
+    package func client(for caller: NodeCaller, _ traffic: Traffic) -> ClusterClient {
         cluster.loop.preconditionInEventLoop()
-        return clients.value(of: caller, at: cluster.loop.clock.monotonic) {
+        return clients.value(of: Key(caller: caller, traffic: traffic), at: cluster.loop.clock.monotonic) {
             ClusterClient(
                 bootstrap: [SocketAddress(insideNode: cluster.nodeID)],
                 ClientSettings(clientID: caller.port.clientID),

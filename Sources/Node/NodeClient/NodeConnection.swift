@@ -91,7 +91,7 @@ final class NodeConnection: BrokerConnection {
         case .remote(let node, let id):
             let request = RemoteRequest(connection: id, caller: caller, patience: patience, frame: frame)
             let payload = ByteRope(request.encoded())
-            let response = try await clients.calls.call(.kafkaRequest, payload, at: node, within: timeout, closing)
+            let (_, response) = try await clients.calls.call(.kafkaRequest, payload, at: node, within: timeout, closing)
             return (try? SessionOutcome(decoding: response)) ?? .closed
         }
     }

@@ -79,9 +79,8 @@ struct HTTPPort: Sendable {
         _ limits: AdminServer.Limits
     ) async throws -> AdminServer {
         var limits = limits
-        // The request head must hold a token or a ticket of the size that listeners accept by default.
         if lenders.contains(where: \.securityProtocol.usesSASL) {
-            limits.connectionBytes = 128 << 10
+            limits.connectionBytes = limits.connectionBytesWithTokens
         }
         let loop = platform.loops[0]
         guard let acceptor = tls ?? borrowedTLS else {

@@ -99,6 +99,8 @@ extension ProxyServer {
         limits.deadlineNanoseconds = .seconds(ProxyLimits.deadlineSeconds)
         // Longer than the usual 60 seconds of a load balancer, which must be the one that closes.
         limits.idleSeconds = 75
+        // A thousand waiting requests must fit the default share of the memory, also with TLS.
+        limits.connectionBytesWithTokens = 48 << 10
         return try await ProxyServer(routes, service, port, at: address, limits)
     }
 

@@ -24,12 +24,19 @@ package final class TopicProducer {
         }
     }
 
-    /// Records of one partition that were written at consecutive offsets.
+    /// What has become of consecutive messages for one partition.
     package struct WrittenBatch: Sendable {
         package let partition: Int32
         /// `nil` if the broker did not name it.
         package let baseOffset: Int64?
         package let count: Int
+        /// Set for a message that was left out, because the topic takes none of its size.
+        package var refusal: ClientError?
+    }
+
+    /// What a message that is too large for its topic does to the messages after it.
+    package enum Oversized: Sendable {
+        case fails, isLeftOut
     }
 
     private struct Lane {
@@ -102,9 +109,10 @@ package final class TopicProducer {
     /// Returns once every message is acknowledged; after `deadline` it sends no further request.
     package func send(
         _ messages: [Message],
-        until deadline: MonotonicTime = .max
+        until deadline: MonotonicTime = .max,
+        oversized: Oversized = .fails
     ) async throws(ClientError) {
-        written.removeAll(keepingCapacity: true)
+        (written, maxBatchRecords) = ([], .max)
         var latestFailure: ClientError?
         for message in messages {
             lanes[partition(for: message), default: Lane()].waiting.append(message)
@@ -121,8 +129,13 @@ package final class TopicProducer {
                     succeeded(partition)
                     continue
                 }
-                if allowsRetry(of: partition, after: failure) {
-                    (mustRetry, latestFailure) = (true, failure)
+                if oversized == .isLeftOut, failure.code == .messageTooLarge,
+                    lanes[partition]?.batch?.recordCount == 1
+                {
+                    leaveOutFirst(of: partition, because: failure)
+                } else if allowsRetry(of: partition, after: failure) {
+                    // A smaller batch needs neither a pause nor another leader.
+                    if failure.code != .messageTooLarge { (mustRetry, latestFailure) = (true, failure) }
                 } else {
                     fatal = fatal ?? failure
                 }
@@ -154,6 +167,14 @@ package final class TopicProducer {
             waiting: rest.isEmpty ? [] : rest,
             sequence: RecordBatch.sequence(lane.sequence, plus: count)
         )
+    }
+
+    private func leaveOutFirst(of partition: Int32, because refusal: ClientError) {
+        guard let lane = lanes[partition] else { return }
+        written.append(WrittenBatch(partition: partition, baseOffset: nil, count: 1, refusal: refusal))
+        let rest = lane.waiting.dropFirst()
+        lanes[partition] = Lane(waiting: rest.isEmpty ? [] : rest, sequence: lane.sequence)
+        maxBatchRecords = .max
     }
 
     private func allowsRetry(of partition: Int32, after error: ClientError) -> Bool {

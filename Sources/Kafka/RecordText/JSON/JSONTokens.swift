@@ -19,13 +19,15 @@ package struct JSONTokens: Sendable {
 
     package struct Rules: Sendable {
         let maxDepth: Int
+        let maxTokens: Int
         /// Deeper values are checked, and get no tokens; the document itself is at depth 1.
         let listedDepth: Int
         /// Whether strings and numbers must be as RFC 8259 says.
         let isStrict: Bool
 
-        package init(maxDepth: Int = JSONTokens.maxDepth, listedDepth: Int = .max, isStrict: Bool = false) {
-            (self.maxDepth, self.listedDepth, self.isStrict) = (maxDepth, listedDepth, isStrict)
+        package init(maxDepth: Int = JSONTokens.maxDepth, maxTokens: Int = JSONTokens.maxTokens, listedDepth: Int = .max, isStrict: Bool = false) {
+            (self.maxDepth, self.maxTokens) = (maxDepth, maxTokens)
+            (self.listedDepth, self.isStrict) = (listedDepth, isStrict)
         }
     }
 
@@ -67,7 +69,7 @@ package struct JSONTokens: Sendable {
 
     private mutating func value(_ bytes: UnsafeRawBufferPointer, depth: Int) throws(Failure) {
         guard let first = peek(bytes) else { throw .notJSON }
-        guard all.count < Self.maxTokens else { throw .beyondLimits }
+        guard all.count < rules.maxTokens else { throw .beyondLimits }
         let (start, index, isListed) = (at, all.count, depth <= rules.listedDepth)
         guard first == "{" || first == "[" else {
             if first == "\"" { try skipString(bytes) } else { try skipLiteral(bytes) }

@@ -15,7 +15,7 @@ package protocol HTTPExchange: Sendable {
     /// Whether no response can reach the client any more.
     var hasEnded: Bool { get }
 
-    /// Runs `body` once, on any thread, if the exchange ends before it has a response.
+    /// Runs `body` once, on any thread, if the client leaves before its response is sent whole.
     ///
     /// It runs at once if that has happened. A later call replaces the body.
     func onEnd(_ body: @escaping @Sendable () -> Void)

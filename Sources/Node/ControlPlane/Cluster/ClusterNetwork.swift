@@ -159,7 +159,7 @@ package final class ClusterNetwork: NodeCalls, MetadataObserver {
 
     /// Whether another node's heartbeats arrive.
     package func isLive(_ node: NodeID) -> Bool {
-        dispatcher.withLock { $0 }?.isLive(ReplicaID(node: node)) ?? false
+        node >= 0 && dispatcher.withLock { $0 }?.isLive(ReplicaID(node: node)) == true
     }
 
     /// Whether the registered process has sent a heartbeat within that time and is still connected.

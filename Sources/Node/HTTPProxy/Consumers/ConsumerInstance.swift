@@ -36,7 +36,7 @@ final class ConsumerInstance: @unchecked Sendable {
     let group: String
     let owner: Principal
     let settings: ConsumerSettings
-    let turn = FairQueue(1)
+    let turn = Turns(1)
     /// Fires when the instance is deleted.
     let end = Cancellation()
     var lastUse: MonotonicTime
@@ -45,9 +45,7 @@ final class ConsumerInstance: @unchecked Sendable {
     /// The subscribed topics as of the last request; `nil` before the member has joined.
     private var subscription: (topics: [String: KafkaUUID], since: MonotonicTime)?
     private var matches: (version: UInt64, names: [String])?
-    /// The offset after the last delivered record.
-    private var positions: [TopicPartition: Int64] = [:]
-    private var committed: [TopicPartition: Int64] = [:]
+    private var positions = ConsumerPositions()
 
     init(_ name: String, _ settings: ConsumerSettings, for call: ProxyCall) {
         (group, owner, self.settings, lastUse) = (
@@ -55,15 +53,8 @@ final class ConsumerInstance: @unchecked Sendable {
         )
         // After the loss of its node, an instance of the same name takes over the member's
         // partitions at once. Under a new id it would wait for the old member's session to end.
-        let hashes = (0..<4).map {
-            UInt64(
-                UInt32(
-                    bitPattern: Partitioner.murmur2(
-                        ByteSlice("\($0) \(name) \(call.caller.principal)")
-                    )
-                )
-            )
-        }
+        let texts = (0..<4).map { ByteSlice("\($0) \(name) \(call.caller.principal)") }
+        let hashes = texts.map { UInt64(UInt32(bitPattern: Partitioner.murmur2($0))) }
         let id = KafkaUUID(high: hashes[0] << 32 | hashes[1], low: hashes[2] << 32 | hashes[3])
         member = ConsumerMembership(group: group, memberID: id, in: call.client)
     }
@@ -83,7 +74,8 @@ final class ConsumerInstance: @unchecked Sendable {
                 .illegalState,
                 "a consumer has a subscription or an assignment; delete its subscription first"
             )
-        default: try await commitIfAutomatic(for: call)
+        // A commit that fails must not tie the instance to its topics; the records come again.
+        default: try? await commitIfAutomatic(for: call)
         }
         (source, matches) = (new, nil)
         if case .nothing = new { await leave() }
@@ -116,9 +108,7 @@ final class ConsumerInstance: @unchecked Sendable {
 
     /// Keeps the membership alive between requests.
     func heartbeatInBackground(now: MonotonicTime) async {
-        let awaitsCommit = positions.contains {
-            !partitions.contains($0.key) && committed[$0.key] != $0.value
-        }
+        let awaitsCommit = !partitions.isSuperset(of: positions.uncommitted.keys)
         guard !awaitsCommit || now - lastUse > Self.revocationGrace else { return }
         // The next request meets the error, if it lasts.
         try? await heartbeat(now: now)
@@ -131,14 +121,10 @@ final class ConsumerInstance: @unchecked Sendable {
         let isEager = member.partitions.isEmpty && now - subscription.since < Self.eagerTime
         try await member.maintain(topics: subscription.topics, isEager: isEager)
         // A removed member's positions may have been moved by another member, or by a rewind.
-        if member.epoch == 0 { (positions, committed) = ([:], [:]) }
+        if member.epoch == 0 { positions.keep { _ in false } }
     }
 
-    private func forgetOtherPartitions() {
-        let held = partitions
-        positions = positions.filter { held.contains($0.key) }
-        committed = committed.filter { held.contains($0.key) }
-    }
+    private func forgetOtherPartitions() { positions.keep(where: partitions.contains) }
 
     // MARK: Records
 
@@ -151,61 +137,63 @@ final class ConsumerInstance: @unchecked Sendable {
             )
         }
         let deadline = call.now + wait
-        try await commitIfAutomatic(for: call)
+        do {
+            try await commitIfAutomatic(for: call)
+        } catch {
+            // Or the revoked partitions would wait for ever.
+            forgetOtherPartitions()
+            throw error
+        }
         repeat {
-            let names = try await topics(for: call)
-            if !names.isEmpty || subscription != nil {
-                let image = call.node.cluster.image
-                let ids = Dictionary(names.map { ($0, image.topic($0)?.id ?? .zero) }) { first, _ in
-                    first
-                }
-                subscription = (ids, subscription?.since ?? call.now)
-                try await heartbeat(now: call.now)
-            }
-            try await findPositions(for: call)
-            let (held, left) = (partitions, max(0, deadline - call.now))
-            guard !held.isEmpty else {
-                await call.pause(min(left, .milliseconds(100)))
-                continue
-            }
-            let before = positions.filter { held.contains($0.key) }
-            var reader = PartitionReader(
-                settings.format,
-                from: before,
-                maxBytes: maxBytes,
-                for: call
-            )
-            var frame = Frame()
+            try await updateAssignment(for: call)
             // Short enough for the heartbeats, and for a deletion.
-            let outcome = try await reader.read(within: min(left, .seconds(2)), in: &frame)
-            guard reader.renderer.count == 0 else {
-                positions.merge(reader.positions) { $1 }
-                call.departure.onCancel { [weak self] in self?.rewind(to: before) }
-                return reader.renderer.text
-            }
-            if let failure = outcome.failure, failure.code == .overQuota || failure == .noMemory {
-                throw failure
-            }
-            positions.merge(reader.positions) { $1 }
-            positions.merge(try await resetOffsets(of: outcome.outOfRange, for: call)) { $1 }
+            let wait = min(max(0, deadline - call.now), .seconds(2))
+            if let records = try await read(within: wait, maxBytes: maxBytes, for: call) { return records }
         } while call.now < deadline && !call.departure.isCancelled && !end.isCancelled
         return ""
     }
 
-    /// The records of a response that did not reach its client are read again.
-    private func rewind(to earlier: [TopicPartition: Int64]) {
-        for (partition, offset) in earlier {
-            positions[partition] = positions[partition].map { min($0, offset) }
+    private func updateAssignment(for call: ProxyCall) async throws {
+        let names = try await topics(for: call)
+        if !names.isEmpty || subscription != nil {
+            let image = call.node.cluster.image
+            let ids = Dictionary(uniqueKeysWithValues: names.map { ($0, image.topic($0)?.id ?? .zero) })
+            subscription = (ids, subscription?.since ?? call.now)
+            try await heartbeat(now: call.now)
         }
-    }
-
-    private func findPositions(for call: ProxyCall) async throws {
-        let added = partitions.filter { positions[$0] == nil }.sorted()
+        let image = call.node.cluster.image
+        positions.forgetDeletedTopics(in: image)
+        let added = partitions.filter {
+            positions.next[$0] == nil && image.group(of: $0.topic, $0.partition) != nil
+        }.sorted()
         guard !added.isEmpty else { return }
         let stored = try await commits(of: added, for: call).mapValues(\.offset)
         let reset = try await resetOffsets(of: added.filter { stored[$0] == nil }, for: call)
-        committed.merge(stored) { $1 }
-        positions.merge(stored.merging(reset) { $1 }) { $1 }
+        positions.move(to: stored.merging(reset) { $1 }, in: image)
+        positions.note(committed: stored)
+    }
+
+    private func read(within wait: Int64, maxBytes: Int64?, for call: ProxyCall) async throws -> String? {
+        let (held, revision) = (partitions, positions.revision)
+        let before = positions.next.filter { held.contains($0.key) }
+        guard !before.isEmpty else {
+            await call.pause(min(wait, .milliseconds(100)))
+            return nil
+        }
+        var reader = PartitionReader(settings.format, from: before, maxBytes: maxBytes, for: call)
+        var frame = Frame()
+        let outcome = try await reader.read(within: wait, in: &frame)
+        let hasRecords = reader.renderer.count > 0
+        if !hasRecords, let failure = outcome.failure, failure.code == .overQuota || failure == .noMemory { throw failure }
+        let reset = try await resetOffsets(of: outcome.outOfRange, for: call)
+        let image = call.node.cluster.image
+        positions.forgetDeletedTopics(in: image)
+        guard positions.revision == revision else { return nil }
+        positions.move(to: reader.positions.merging(reset) { $1 }, in: image)
+        guard hasRecords else { return nil }
+        let starts = before.filter { reset[$0.key] == nil && reader.positions[$0.key] != $0.value }
+        call.departure.onCancel { [weak self] in self?.positions.rewind(to: starts) }
+        return reader.renderer.text
     }
 
     private func resetOffsets(
@@ -228,12 +216,15 @@ final class ConsumerInstance: @unchecked Sendable {
         guard !partitions.contains(partition) else { return }
         throw ProxyError(
             .illegalState,
-            "the consumer does not have \("\(partition)".wireText.quoted); assign it, or read until the group has"
+            "the consumer does not have \("\(partition)".wireText.quotedInput); assign it, or read until the group has"
         )
     }
 
     /// The partitions must be held.
-    func seek(to offsets: [TopicPartition: Int64]) { positions.merge(offsets) { $1 } }
+    func seek(to offsets: [TopicPartition: Int64], in image: MetadataImage) {
+        positions.forgetDeletedTopics(in: image)
+        positions.move(to: offsets, in: image)
+    }
 
     // MARK: Offsets
 
@@ -248,10 +239,8 @@ final class ConsumerInstance: @unchecked Sendable {
     }
 
     func commitPositions(for call: ProxyCall) async throws {
-        try await commit(
-            positions.filter { committed[$0.key] != $0.value }.mapValues { ($0, "") },
-            for: call
-        )
+        positions.forgetDeletedTopics(in: call.node.cluster.image)
+        try await commit(positions.uncommitted.mapValues { ($0, "") }, for: call)
     }
 
     func commit(
@@ -282,7 +271,7 @@ final class ConsumerInstance: @unchecked Sendable {
                 )
             }
         }
-        committed.merge(offsets.mapValues(\.offset)) { $1 }
+        positions.note(committed: offsets.mapValues(\.offset))
     }
 
     func commits(

@@ -21,6 +21,7 @@ struct InstanceRoutes {
     }
 
     private static let maxTopics = 1_000
+    private static let maxTimes = 100
     private static let maxPartitions = 10_000
 
     let instance: ConsumerInstance
@@ -66,12 +67,8 @@ struct InstanceRoutes {
             let asked = try await partitions(in: "partitions").map(\.partition)
             let position: OffsetLookup.Position =
                 call.path.route == .seekToEnd ? .latest : .earliest
-            instance.seek(
-                to: try await call.offsets(
-                    position,
-                    of: asked.isEmpty ? instance.partitions.sorted() : asked
-                )
-            )
+            let offsets = try await call.offsets(position, of: asked.isEmpty ? instance.partitions.sorted() : asked)
+            instance.seek(to: offsets, in: call.node.cluster.image)
         default:
             try await instance.read(.nothing, for: call)
             instance.end.cancel()
@@ -118,7 +115,8 @@ struct InstanceRoutes {
                     "a subscription has topics or a topic_pattern; remove one"
                 )
             }
-            do { return (nil, try Pattern(text.text())) } catch {
+            let expression = try text.text()
+            do { return (nil, try Pattern(expression)) } catch {
                 throw text.invalid("a regular expression: \(error)")
             }
         }
@@ -161,22 +159,22 @@ struct InstanceRoutes {
         for (partition, json) in try await partitions(in: "offsets", isOptional: true) {
             offsets[partition] = try json.required("offset").integer()
         }
+        var byTime: [Int64: [TopicPartition]] = [:]
         for (partition, json) in try await partitions(in: "timestamps", isOptional: true) {
-            let time = try json.required("timestamp")
-            guard let milliseconds = UTCText.milliseconds(iso8601: time.word) else {
-                throw time.invalid("a time such as 2026-01-31T12:00:00Z")
-            }
-            // The end is read first, so that it includes no record that arrives after the search.
-            let end = try await call.offsets(.latest, of: [partition])[partition]
-            offsets[partition] =
-                try await call.offsets(.time(milliseconds), of: [partition])[partition].flatMap {
-                    $0 < 0 ? nil : $0
-                } ?? end
+            byTime[try json.required("timestamp").time(), default: []].append(partition)
+        }
+        guard byTime.count <= Self.maxTimes else {
+            throw ProxyError(.tooLarge, "a request may name \(Self.maxTimes) different times; send several")
+        }
+        // The ends are read first, so that they include no record that arrives after the search.
+        offsets.merge(try await call.offsets(.latest, of: byTime.values.joined().sorted())) { $1 }
+        for (time, partitions) in byTime.sorted(by: { $0.key < $1.key }) {
+            offsets.merge(try await call.offsets(.time(time), of: partitions).filter { $0.value >= 0 }) { $1 }
         }
         guard !offsets.isEmpty else {
             throw ProxyError(.badBody, "the body must be an object with offsets or timestamps")
         }
-        instance.seek(to: offsets)
+        instance.seek(to: offsets, in: call.node.cluster.image)
     }
 
     /// The entries of a list in the body, each of an existing partition that the caller may read.

@@ -70,7 +70,7 @@ enum PartEncoder: Sendable {
         }
         throw ProxyError(
             .badSchema,
-            "the schema \(found.id) is no version of the subject \(subject.quoted); register it there first"
+            "the schema \(found.id) is no version of the subject \(subject.quotedInput); register it there first"
         )
     }
 

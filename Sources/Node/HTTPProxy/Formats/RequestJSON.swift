@@ -15,8 +15,9 @@ struct RequestJSON: Sendable {
     }
 
     static let maxDepth = 100
+    private static let maxTokens = 1_000_000
     /// A record's key and value are at this depth, and need no tokens for their insides.
-    private static let rules = JSONTokens.Rules(maxDepth: maxDepth, listedDepth: 4, isStrict: true)
+    private static let rules = JSONTokens.Rules(maxDepth: maxDepth, maxTokens: maxTokens, listedDepth: 4, isStrict: true)
 
     private let document: Document
     private let index: Int
@@ -35,7 +36,7 @@ struct RequestJSON: Sendable {
         } catch .beyondLimits {
             throw ProxyError(
                 .tooLarge,
-                "the body is nested deeper than \(Self.maxDepth) levels, or has more than \(JSONTokens.maxTokens) names and values around its records' contents; send less"
+                "the body is nested deeper than \(Self.maxDepth) levels, or has more than \(Self.maxTokens) names and values around its records' contents; send less"
             )
         } catch {
             throw ProxyError(.badRequest, "the body is invalid at byte \(tokens.at); expected one JSON object, in UTF-8")
@@ -43,8 +44,8 @@ struct RequestJSON: Sendable {
         self.init(Document(bytes, tokens.all), 0, "the body")
     }
 
-    /// The most that parsing takes: a copy of the body, its tokens, and its records.
-    static func memory(forBodyOf bytes: Int) -> Int { 2 * bytes + min(bytes / 4, JSONTokens.maxTokens) * 64 }
+    /// The memory for the tokens, and for the records and the response that are made of them.
+    var memory: Int { document.tokens.count * 96 }
 
     private var token: JSONTokens.Token { document.tokens[index] }
 
@@ -94,7 +95,7 @@ struct RequestJSON: Sendable {
         var seen: UInt64 = 0
         for at in names {
             guard let place = allowed.firstIndex(where: { isName(at, $0) }), seen & 1 << place == 0 else {
-                let found = try RequestJSON(document, at, name).text().quoted
+                let found = try RequestJSON(document, at, name).text().quotedInput
                 throw invalid("an object with \(allowed.map { "\($0)" }.joined(separator: ", ")), each at most once; remove \(found)")
             }
             seen |= 1 << place
@@ -138,6 +139,14 @@ struct RequestJSON: Sendable {
         return number
     }
 
+    /// In milliseconds since 1970.
+    func time() throws(ProxyError) -> Int64 {
+        guard let milliseconds = UTCText.milliseconds(iso8601: word), milliseconds >= 0 else {
+            throw invalid("a time since 1970 such as 2026-01-31T12:00:00Z")
+        }
+        return milliseconds
+    }
+
     func choice<Choice: RawRepresentable<String> & CaseIterable>() throws(ProxyError) -> Choice {
         guard let choice = Choice(rawValue: word.lowercased()) else {
             throw invalid("one of " + Choice.allCases.map(\.rawValue).joined(separator: ", "))
@@ -145,11 +154,14 @@ struct RequestJSON: Sendable {
         return choice
     }
 
+    /// The padding is optional, as in Confluent's proxy.
     func base64() throws(ProxyError) -> ByteSlice {
-        guard token.kind == .string, let decoded = try utf8().withUnsafeBytes(Base64.standard.decode(bytes:)) else {
-            throw invalid("a string in Base64 with padding; other values need another format, such as json")
+        if token.kind == .string {
+            var text = try utf8()
+            if text.count % 4 != 0 { text = ByteSlice(text.array + "===".utf8.prefix(4 - text.count % 4)) }
+            if let decoded = text.withUnsafeBytes(Base64.standard.decode(bytes:)) { return ByteSlice(decoded) }
         }
-        return ByteSlice(decoded)
+        throw invalid("a string in Base64; other values need another format, such as json")
     }
 
     /// Without white space between its tokens.

@@ -12,6 +12,7 @@ import NodeCore
 import Platform
 import RecordAPIs
 import Security
+import ShareDelivery
 
 /// The share sessions in which HTTP workers hold jobs of this node's partitions.
 ///
@@ -29,7 +30,7 @@ final class JobSessions: @unchecked Sendable {
         let connection: any BrokerConnection
         let lockedJobs: Gauge
         /// A session's requests are numbered, and so go one at a time.
-        let turns = FairQueue(1)
+        let turns = Turns(1)
         var epoch: Int32 = 1
         var timer: LoopTimer?
         /// When each lock expires at the latest.
@@ -126,6 +127,17 @@ final class JobSessions: @unchecked Sendable {
         let topic = try await call.topic(request.topic, for: .read)
         let led = call.node.rotated(topic.allPartitions.filter { call.leader(of: $0) == nodeID })
         guard !led.isEmpty else { throw ClientError.refused(.notLeaderOrFollower, "topic \(topic.name)") }
+        // Kafka's share consumers draw on the same limit.
+        let limit = max(1, call.node.maxShareSessions / 2)
+        guard sessions.count < limit else {
+            throw ProxyError(
+                .unavailable,
+                "node \(nodeID) has \(limit) responses with unsettled jobs; settle them, take more jobs at a time, or raise group.share.max.share.sessions"
+            )
+        }
+        var request = request
+        // A request that waits has a session too, and must leave some to those that find jobs.
+        if sessions.count >= limit / 2 { request.wait = 0 }
         // Jobs are rendered whatever the memory, so none is acquired while it is full.
         try call.reserve(16 << 10)
         call.exchange.release(16 << 10)
@@ -229,8 +241,9 @@ final class JobSessions: @unchecked Sendable {
 
     private static func failure(_ error: ClientError) -> ProxyError {
         switch error {
+        case .errorCode(ErrorCode.invalidRecordState.rawValue, _, ShareError.notAcquired.message): lockEnded
         case .errorCode(ErrorCode.invalidRecordState.rawValue, _, let reason):
-            ProxyError(.lockEnded, lockEnded.message + (reason.map { " (\($0))" } ?? ""))
+            ProxyError(.illegalState, "the lock holds, but is not renewed: \(reason ?? "")")
         case _ where [.shareSessionNotFound, .notLeaderOrFollower, .unknownTopicId, .unknownTopicOrPartition].contains(error.code):
             lockEnded
         default: ProxyError(error)

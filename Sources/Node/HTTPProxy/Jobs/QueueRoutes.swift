@@ -15,7 +15,7 @@ import Security
 /// group, so it sees all partitions, and takes none from the members.
 final class QueueRoutes: @unchecked Sendable {
     private struct Key: Hashable {
-        let caller: NodeCaller
+        let user: Principal
         let group: String
         let topic: String
     }
@@ -31,7 +31,7 @@ final class QueueRoutes: @unchecked Sendable {
 
     let sessions = JobSessions()
     /// Of the requests that wait for the same jobs, only the first asks the leaders.
-    private var waiting: [Key: FairQueue] = [:]
+    private var waiting: [Key: Turns] = [:]
 
     // MARK: Receiving
 
@@ -52,8 +52,8 @@ final class QueueRoutes: @unchecked Sendable {
         var response = await askEachLeader(request, until: deadline, call)
         guard Self.goesOn(after: response), call.now < deadline else { return response }
 
-        let key = Key(caller: call.caller, group: call.path.group, topic: topic.name)
-        let (queue, over) = (waiting[key] ?? FairQueue(1), Cancellation())
+        let key = Key(user: call.caller.principal, group: call.path.group, topic: topic.name)
+        let (queue, over) = (waiting[key] ?? Turns(1), Cancellation())
         waiting[key] = queue
         let timer = call.loop.schedule(after: deadline - call.now) { over.cancel() }
         call.departure.onCancel { over.cancel() }
@@ -68,9 +68,9 @@ final class QueueRoutes: @unchecked Sendable {
             request.wait = .milliseconds(Int64(max(100, waiting.count)))
             let began = call.now
             response = await askEachLeader(request, until: deadline, call)
-            if Self.goesOn(after: response), call.now - began < RetryWindow.backoff {
-                await call.pause()
-            }
+            // A leader responds early if it fails, is short of sessions, or enforces a quota.
+            let rest = min(began + request.wait, deadline) - call.now
+            if Self.goesOn(after: response), rest > 0 { await call.pause(rest) }
         }
         return response
     }

@@ -22,7 +22,7 @@ struct Receipt: Hashable, Sendable, BinaryCodable {
     static func parse(_ json: RequestJSON) throws(ProxyError) -> Receipt {
         let text = try json.utf8()
         guard text.count <= 64, let bytes = Base64.url.decode(text.array),
-            let receipt = try? Receipt(decoding: ByteSlice(bytes))
+            let receipt = try? Receipt(decoding: ByteSlice(bytes)), receipt.leader >= 0
         else {
             throw json.invalid("the unchanged receipt of a received job")
         }

@@ -10,7 +10,8 @@ import Security
 
 /// A produce of Confluent's version 2: a list of records in the format of the `Content-Type`.
 struct ProduceV2: Sendable {
-    static let maxRecords = 50_000
+    /// More than a chunk of Fluent Bit has.
+    static let maxRecords = 200_000
     private static let members: [StaticString] = [
         "records", "key_schema", "key_schema_id", "value_schema", "value_schema_id",
     ]
@@ -108,10 +109,12 @@ struct ProduceV2: Sendable {
                 "set Content-Type to application/vnd.kafka.FORMAT.v2+json, where FORMAT is one of \(RecordFormat.names)"
             )
         }
+        try call.require(.write, on: .topic(call.path.topic), for: .produce)
+        var produce = try await call.body { try ProduceV2($0, as: format) }
+        // Only a valid body may create its topic.
         let topic = try await call.topic(call.path.topic, for: .write)
         let partition =
             call.path.route == .produceToPartition ? try call.partition(of: topic).partition : nil
-        var produce = try await call.body { try ProduceV2($0, as: format) }
         let keys = try await produce.encoder(.key, topic, call)
         let values = try await produce.encoder(.value, topic, call)
         var messages =
@@ -119,12 +122,15 @@ struct ProduceV2: Sendable {
                 try await call.work { [produce] in try produce.encode(keys, values) }
             }
         if partition != nil {
-            for index in messages.indices { messages[index].partition = partition }
+            for index in messages.indices where messages[index].partition == nil { messages[index].partition = partition }
         }
-        let outcome = try await writer.write(messages, to: topic, for: call)
+        var outcome = try await writer.write(messages, to: topic, for: call)
         let ids = (key: keys.schema?.id, value: values.schema?.id)
+        // Fluent Bit reads 4 KiB of a response, and takes a longer one for a failure: it would send
+        // the records again. It has no use for their offsets.
+        if call.request.userAgent?.hasPrefix("Fluent-Bit") == true { outcome.places = [] }
         guard outcome.places.count > 500 else { return response(outcome, ids) }
-        return try await call.work { response(outcome, ids) }
+        return try await call.work { [outcome] in response(outcome, ids) }
     }
 
     private func encoder(

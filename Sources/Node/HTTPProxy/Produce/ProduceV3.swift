@@ -106,21 +106,17 @@ struct ProduceV3: Sendable {
                 (try header.required("name").text().asWireString, try header["value"]?.base64())
             )
         }
-        if let time = body["timestamp"] {
-            guard let milliseconds = UTCText.milliseconds(iso8601: time.word), milliseconds >= 0
-            else {
-                throw time.invalid("a time since 1970 such as 2026-01-31T12:00:00Z")
-            }
-            message.timestamp = milliseconds
-        }
+        message.timestamp = try body["timestamp"]?.time()
         if let key = body["key"] { parts.append(try Part(.key, key)) }
         if let value = body["value"] { parts.append(try Part(.value, value)) }
     }
 
     static func respond(to call: ProxyCall, _ writer: RecordWriter) async throws -> AdminResponse {
         try call.requireClusterID()
-        let topic = try await call.topic(call.path.topic, for: .write)
+        try call.require(.write, on: .topic(call.path.topic), for: .produce)
         let produce = try await call.body(ProduceV3.init)
+        // Only a valid body may create its topic.
+        let topic = try await call.topic(call.path.topic, for: .write)
         var message = produce.message
         var described: [(name: String, value: JSONValue)] = []
         for part in produce.parts {

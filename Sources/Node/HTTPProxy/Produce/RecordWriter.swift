@@ -28,15 +28,41 @@ final class RecordWriter {
         let topic: KafkaUUID
     }
 
+    private final class IdleCount {
+        var producers = 0
+    }
+
+    /// The producers of one caller for one topic.
     private final class Producers {
+        /// The limit for the whole node.
+        private static let maxIdle = 8_192
+
         /// Each producer takes memory on every replica that it writes to.
-        let turns = FairQueue(128)
-        var idle: [TopicProducer] = []
+        let turns = Turns(128)
+        private var idle: [TopicProducer] = []
+        private let count: IdleCount
+
+        init(countedIn count: IdleCount) { self.count = count }
+
+        deinit { count.producers -= idle.count }
+
+        func take() -> TopicProducer? {
+            if !idle.isEmpty { count.producers -= 1 }
+            return idle.popLast()
+        }
+
+        /// One is always kept, or each request would add a producer to the replicas.
+        func keep(_ producer: TopicProducer) {
+            guard idle.isEmpty || count.producers < Self.maxIdle else { return }
+            count.producers += 1
+            idle.append(producer)
+        }
     }
 
     /// After this, a request sends no further batch.
     private static let timeout = Int64.seconds(30)
 
+    private let idleCount = IdleCount()
     private var producers = IdleCache<Key, Producers>(limit: 4_096, lifetime: .seconds(300))
 
     func write(
@@ -60,7 +86,7 @@ final class RecordWriter {
         }
         let deadline = call.now + Self.timeout
         let pool = producers.value(of: Key(caller: call.caller, topic: topic.id), at: call.now) {
-            Producers()
+            Producers(countedIn: idleCount)
         }
         await pool.turns.enter()
         defer { pool.turns.leave() }
@@ -71,19 +97,20 @@ final class RecordWriter {
             )
         }
         let producer =
-            if let idle = pool.idle.popLast() { idle } else {
-                try await TopicProducer(topic: topic.name, codec: .none, in: call.client)
+            if let idle = pool.take() { idle } else {
+                try await TopicProducer(topic: topic.name, codec: .none, in: call.client(for: .produce))
             }
         var outcome = Outcome(places: messages.map { ($0.partition ?? 0, nil) })
         do {
-            try await producer.send(messages, until: deadline)
-            pool.idle.append(producer)
+            try await producer.send(messages, until: deadline, oversized: .isLeftOut)
+            outcome.failure = producer.written.lazy.compactMap(\.refusal).first.map(ProxyError.init)
+            pool.keep(producer)
         } catch {
             outcome.failure = ProxyError(error)
         }
         Self.place(producer.written, in: &outcome)
         outcome.appendTime = producer.appendTime
-        call.node.metrics.written.increment(by: producer.written.reduce(0) { $0 + $1.count })
+        call.node.metrics.written.increment(by: producer.written.reduce(0) { $0 + ($1.refusal == nil ? $1.count : 0) })
         return outcome
     }
 
@@ -95,7 +122,7 @@ final class RecordWriter {
             let partition = outcome.places[index].partition
             guard let (batches, used) = left[partition], let batch = batches.first else { continue }
             // Kafka's producers also report -1 for a committed record whose offset they do not know.
-            outcome.places[index].offset = batch.baseOffset.map { $0 + Int64(used) } ?? -1
+            outcome.places[index].offset = batch.refusal != nil ? nil : batch.baseOffset.map { $0 + Int64(used) } ?? -1
             left[partition] =
                 used + 1 < batch.count ? (batches, used + 1) : (batches.dropFirst(), 0)
         }

@@ -102,7 +102,7 @@ struct PartitionReader {
             let all = await call.loop.mapInTasks(requests) { [call] in await Self.send($0.1, to: $0.0, call, unless: call.departure) }
             return all + leaderless
         }
-        let (race, done) = (Race(), Signal())
+        let (race, done, end) = (Race(), Signal(), call.now + wait)
         race.over.onCancel { done.fire() }
         let watch = call.departure.onCancel { race.over.cancel() }
         defer { call.departure.forget(watch) }
@@ -110,7 +110,8 @@ struct PartitionReader {
             Task(executorPreference: call.loop) { [call] in
                 let fetched = await Self.send(request, to: leader, call, unless: race.over)
                 // A leader that fails at once must not keep the others from responding.
-                if case .failure = fetched, !race.over.isCancelled { await call.pause() }
+                let hasRecords = (try? fetched.get())?.contains { $0.1.records?.isEmpty == false } ?? false
+                if !hasRecords, !race.over.isCancelled, call.now < end { await call.pause() }
                 if !race.over.isCancelled { race.winner = fetched }
                 race.over.cancel()
             }
@@ -123,7 +124,7 @@ struct PartitionReader {
         do throws(ClientError) {
             let timeout = Int64.milliseconds(Int64(request.maxWaitMs)) + .seconds(10)
             // Later versions name topics by id.
-            let response = try await call.client.call(request, version: 12, at: leader, timeout: timeout, unless: cancellation)
+            let response = try await call.client(for: .fetch).call(request, version: 12, at: leader, timeout: timeout, unless: cancellation)
             try ClientError.check(response.errorCode, "Fetch")
             return .success(
                 response.responses.flatMap { topic in

@@ -74,6 +74,8 @@ struct RecordFetcher {
         for (index, partition) in earlier.partitions.enumerated() {
             switch fetched[partition.index] {
             case .success(let data): scan.take(data, at: index, decoder: decoder)
+            // The scan goes on where it is, once the quota allows it.
+            case .failure(let error) where error.status == 429: break
             case .failure(let error) where partition.end != nil:
                 scan.errors.append(.init(partition.index, error.message))
                 scan.partitions[index].end = nil

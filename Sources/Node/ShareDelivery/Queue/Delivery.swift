@@ -91,7 +91,7 @@ package struct ShareError: Error, Sendable, Equatable {
         self.message = message
     }
 
-    static let notAcquired = ShareError(
+    package static let notAcquired = ShareError(
         .invalidRecordState,
         "a record is not acquired by this member: its lock has expired, or the partition has a new"
             + " leader; acknowledge sooner, or raise share.record.lock.duration.ms"

@@ -4,7 +4,7 @@ import Platform
 /// Lets a limited number of tasks in at a time, in the order of their arrival.
 ///
 /// It is confined to one event loop.
-package final class FairQueue {
+package final class Turns {
     private final class Waiter {
         enum State { case waiting, admitted, gone }
 
