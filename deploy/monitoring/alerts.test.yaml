@@ -756,3 +756,43 @@ tests:
               summary: "Group g rebalances more than once a minute."
               remedy: "Its coordinator's log says which members leave; check their max.poll.interval.ms and group.instance.id."
               runbook: "chronik runbook ChronikGroupRebalancesOften"
+
+  - interval: 1m
+    input_series:
+      - series: 'chronik_http_requests_total{job="chronik", instance="a", route="produce", status="5xx"}'
+        values: 0+5x60
+      - series: 'chronik_http_requests_total{job="chronik", instance="a", route="read", status="4xx"}'
+        values: 0+5x60
+      - series: 'chronik_http_requests_total{job="chronik", instance="a", route="receive", status="5xx"}'
+        values: 0 9x60
+    alert_rule_test:
+      - {alertname: ChronikHTTPRequestsFail, eval_time: 14m}
+      - alertname: ChronikHTTPRequestsFail
+        eval_time: 17m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: chronik, instance: a, route: produce}
+            exp_annotations:
+              summary: "The HTTP port of node a keeps failing produce requests."
+              remedy: "Read the message of a failed response, and run chronik cluster health."
+              runbook: "chronik runbook ChronikHTTPRequestsFail"
+
+  - interval: 1m
+    input_series:
+      - series: 'chronik_http_memory_bytes{job="chronik", instance="a"}'
+        values: 95x60
+      - series: 'chronik_http_memory_limit_bytes{job="chronik", instance="a"}'
+        values: 100x60
+      - series: 'chronik_http_memory_bytes{job="chronik", instance="b"}'
+        values: 95x5 50x55
+      - series: 'chronik_http_memory_limit_bytes{job="chronik", instance="b"}'
+        values: 100x60
+    alert_rule_test:
+      - {alertname: ChronikHTTPMemoryFull, eval_time: 9m}
+      - alertname: ChronikHTTPMemoryFull
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: chronik, instance: a}
+            exp_annotations:
+              summary: "The HTTP port of node a uses over 90% of its memory."
+              remedy: "Spread the clients over more nodes, or raise memory.bytes."
+              runbook: "chronik runbook ChronikHTTPMemoryFull"

@@ -422,6 +422,26 @@ groups:
           remedy: "Correct the producer, or the topic's configuration or ACLs; for a storage error, run chronik cluster health."
           runbook: "chronik runbook ChronikProducesRefused"
 
+      - alert: ChronikHTTPRequestsFail
+        expr: sum by (job, instance, route) (rate(chronik_http_requests_total{status="5xx"}[5m])) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The HTTP port of node {{ $labels.instance }} keeps failing {{ $labels.route }} requests."
+          remedy: "Read the message of a failed response, and run chronik cluster health."
+          runbook: "chronik runbook ChronikHTTPRequestsFail"
+
+      - alert: ChronikHTTPMemoryFull
+        expr: chronik_http_memory_bytes / chronik_http_memory_limit_bytes > 0.9
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The HTTP port of node {{ $labels.instance }} uses over 90% of its memory."
+          remedy: "Spread the clients over more nodes, or raise memory.bytes."
+          runbook: "chronik runbook ChronikHTTPMemoryFull"
+
       - alert: ChronikGroupRebalancesOften
         # A restart can take a generation back by one, which increase() would read as a reset.
         expr: sum by (job, consumergroup) (delta(chronik_consumergroup_rebalances_total[10m])) > 10
