@@ -1,0 +1,159 @@
+"""Any of three nodes serves any HTTP request, behind a load balancer and while nodes fail."""
+
+import pytest
+from confluent_kafka import Producer
+from confluent_kafka.admin import NewTopic
+
+import http_cluster
+import share_groups
+from cluster import eventually
+from http_api import SECONDS, Events, Instance, options, values
+from http_cluster import balancer, kafka_of, start, start_all
+from ports import free_address
+
+pytestmark = pytest.mark.xdist_group("http-nodes")
+
+
+@pytest.fixture(scope="module")
+def nodes(tmp_path_factory):
+    with http_cluster.shared(tmp_path_factory.mktemp("http")) as cluster:
+        yield start_all(cluster)
+
+
+@pytest.fixture
+def port(nodes):
+    return balancer(nodes.nodes)
+
+
+@pytest.fixture
+def kafka(nodes):
+    """Starts the nodes again that the test has killed."""
+    yield kafka_of(nodes)
+    for node in nodes.others(*nodes.up):
+        start(node)
+    nodes.wait_ready().wait_healthy()
+
+
+@pytest.mark.tour("HTTP is built in")
+def test_any_node_takes_records_hands_out_their_jobs_and_settles_them(nodes, port, kafka, topic):
+    letters = kafka.create(f"dlq.{topic}", 1, share_groups.DEAD_LETTER_TOPIC)
+    kafka.queue(topic, 6, share_groups.dead_letters_to(letters))
+    places = port.add(topic, range(24), 6)
+    stored = kafka.stored(topic, 6)
+    assert [int(stored[place].value()) for place in places] == list(range(24))
+    assert sorted(Events(port, topic).values(24)) == list(range(24))
+
+    # One node has the jobs of all leaders, and another takes their receipts.
+    jobs = balancer(nodes.nodes[:1]).jobs(topic, topic, 24, most=5)
+    assert [(job["partition"], job["offset"]) for job in jobs] == places
+    balancer(nodes.nodes[1:2]).settle(topic, "accept", jobs[2:]).ok()
+    port.settle(topic, "reject", jobs[1:2]).ok()
+    port.settle(topic, "release", jobs[:1]).ok()
+    [again] = port.jobs(topic, topic, 1)
+    assert (again["value"], again["delivery_count"]) == (0, 2)
+    for _ in nodes.nodes:
+        assert port.settle(topic, "accept", jobs[:1]).code == 40904
+    port.settle(topic, "accept", [again]).ok()
+    share_groups.wait_settled([node.address for node in nodes.nodes], topic, topic, [4] * 6)
+    assert values(port.read(letters, timeout=20_000).ok()) == [1]
+
+
+def test_readers_get_each_committed_record_once_and_no_aborted_one(port, kafka, topic):
+    events = Events(port, kafka.create(topic, 3))
+    producer = Producer(kafka.settings | {"transactional.id": topic})
+    producer.init_transactions(SECONDS)
+    for first in 0, 6, 12:
+        for base, end in (100, producer.abort_transaction), (first, producer.commit_transaction):
+            producer.begin_transaction()
+            for number in range(base, base + 6):
+                producer.produce(topic, b"%d" % number, partition=number % 3)
+            assert producer.flush(SECONDS) == 0
+            end(SECONDS)
+        assert sorted(events.values(6)) == list(range(first, first + 6))
+    assert events.once() == []
+    read = port.read(topic, 1).ok()
+    while len(read) < 6:
+        assert (more := port.read(topic, 1, read[-1]["offset"] + 1).ok())
+        read += more
+    assert values(read) == list(range(1, 18, 3))
+
+
+def test_a_consumer_works_on_every_node_and_goes_on_after_its_coordinator_is_killed(
+    nodes, port, kafka, topic
+):
+    port.add(kafka.create(topic, 3), range(30), 3)
+    consumer = Instance(port, topic).subscribed(topic)
+    assert [consumer.create().code for _ in nodes.nodes] == [40902] * 3
+    assert sorted(values(consumer.take(30))) == list(range(30))
+    last = [{"topic": topic, "partition": partition, "offset": 9} for partition in range(3)]
+    consumer.post("offsets", offsets=last).ok()
+    assert kafka.committed(topic, topic, 3) == [10] * 3
+    port.add(topic, range(30, 60), 3)
+
+    group = kafka.admin.describe_consumer_groups([topic])[topic].result(SECONDS)
+    nodes.node(group.coordinator.id).kill()
+    consumer.port = balancer(nodes.up)
+
+    def is_unknown():
+        response = consumer.poll()
+        assert response.code in (503, 40403), response.body
+        return response.code == 40403
+
+    for _ in nodes.up:
+        eventually(is_unknown, "the instance is unknown")
+    assert sorted(values(consumer.subscribed(topic).take(30))) == list(range(30, 60))
+
+
+def test_events_outlast_a_lost_majority_with_status_200(nodes, port, kafka, topic):
+    port.add(kafka.create(topic, 3), range(3), 3)
+    survivor, *others = nodes.nodes
+    alone = balancer([survivor])
+    events = Events(alone, topic, timeout=100)
+    assert sorted(events.values(3)) == [0, 1, 2]
+    for node in others:
+        node.kill()
+
+    def is_unavailable():
+        assert events.once() == []
+        return events.text.startswith(":")
+
+    eventually(is_unavailable, "the events have a comment instead of an error")
+    assert alone.read(topic, offset=1, timeout=0).code == 503
+    for node in others:
+        start(node)
+    eventually(lambda: events.once() == [] and all(node.passes("/readyz") for node in others),
+               "the nodes are back")
+    nodes.wait_healthy()
+    port.add(topic, range(3, 6), 3)
+    assert sorted(events.values(3)) == [3, 4, 5]
+
+
+def test_a_cluster_at_feature_level_5_says_what_it_needs(cluster_factory):
+    cluster = start_all(cluster_factory(count=2, options=options("feature.level.max=5")))
+    port = balancer(cluster.nodes)
+    for response in (port.get("/topics"), port.produce("orders", [{"value": 1}]),
+                     port.receive("workers", "orders"), Instance(port, "readers").create()):
+        assert response.code == 503
+        assert all(word in response.body["message"] for word in ("level 6", "feature.level.max"))
+    assert cluster.node(1).metadata().partitions == {}
+
+
+def test_only_the_node_that_allows_it_admits_anonymous_callers_to_all_nodes(cluster_factory):
+    cluster = cluster_factory(options=http_cluster.OPTIONS)
+    allowing, plain, secured = cluster.nodes
+    secured.sasl_address = free_address()
+    start(allowing, "http.allow.anonymous=true"), start(plain), start(secured)
+    cluster.wait_ready().wait_healthy()
+    port, kafka = balancer([allowing]), kafka_of(cluster)
+    share_groups.configure(kafka.admin, "workers", share_groups.EARLIEST)
+    kafka.admin.create_topics([NewTopic("open", 3, 3)])["open"].result(SECONDS)
+    eventually(lambda: {cluster.leader("open", n) for n in range(3)} == set(cluster.nodes),
+               "each node leads a partition")
+    for node in plain, secured:
+        assert balancer([node]).produce("open", [{"value": "refused"}]).code == 40101
+    port.add("open", range(3), 3)
+    assert sorted(Events(port, "open").values(3)) == [0, 1, 2]
+    port.settle("workers", "accept", port.jobs("workers", "open", 3)).ok()
+    # These groups have different coordinators.
+    for group in "abc":
+        assert sorted(values(Instance(port, group).subscribed("open").take(3))) == [0, 1, 2]
