@@ -75,7 +75,7 @@ INTERPRETERS = {"go": [*BASH, RUN_GO], "python": [sys.executable, "-c"], "sh": B
 
 # What the examples of a section need, which decides the test that runs them.
 BROKER, CLUSTER, ROLLING, SIMULATOR = "broker", "cluster", "rolling restarts", "simulator"
-REGISTRY = "registry"
+REGISTRY, HTTP = "registry", "HTTP port"
 
 
 class Block(NamedTuple):
@@ -121,7 +121,7 @@ BLOCKS = [
 
 
 def sections(need):
-    """The sections whose examples need a broker, a registry, a cluster, or the simulator."""
+    """The sections whose examples need a broker, one of its ports, a cluster, or the simulator."""
     commands = {}
     for block in BLOCKS:
         if block.is_run and not block.section.startswith(GUIDES):
@@ -130,6 +130,8 @@ def sections(need):
     def need_of(text):
         if "chronik-sim" in text:
             return SIMULATOR
+        if "127.0.0.1:8082" in text:
+            return HTTP
         if "chronik schema " in text:
             return REGISTRY
         if "scripts/cluster restart" in text:

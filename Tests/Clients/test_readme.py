@@ -12,6 +12,7 @@ from confluent_kafka.admin import AdminClient, ConfigResource, NewTopic
 
 import manual
 from broker import ENVIRONMENT, ROOT, SERVER, Broker
+from http_api import HTTPBroker
 from manual import BLOCK_SECONDS, BLOCKS, PAGES
 from ports import free_address
 
@@ -34,6 +35,13 @@ def test_examples_with_schemas_run_and_print_what_is_shown(section, tmp_path):
         manual.run_section(section, tmp_path, addresses)
     finally:
         assert broker.stop() == 0, broker.read_log()
+
+
+@pytest.mark.parametrize("section", manual.sections(manual.HTTP))
+def test_examples_over_http_run_and_print_what_is_shown(section, tmp_path):
+    with HTTPBroker(tmp_path / "data", "offsets.topic.num.partitions=1") as broker:
+        addresses = {"127.0.0.1:9092": broker.address, "127.0.0.1:8082": broker.http_address}
+        manual.run_section(section, tmp_path, addresses)
 
 
 def in_the_tour_if_of_the_readme(section):
@@ -143,6 +151,8 @@ CLIENT_PROPERTIES |= {
 CLIENT_PROPERTIES |= {"normalize.schemas", "use.latest.version"}
 CLIENT_PROPERTIES |= {"basic.auth.user.info", "bearer.auth.credentials.source"}
 CLIENT_PROPERTIES |= {"ssl.certificate.location", "ssl.key.location"}
+# A setting of consumers over HTTP.
+CLIENT_PROPERTIES |= {"auto.commit.enable"}
 # A setting of classic consumers.
 CLIENT_PROPERTIES |= {"session.timeout.ms"}
 # A setting of all clients.
