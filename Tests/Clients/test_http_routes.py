@@ -309,6 +309,15 @@ def test_a_body_needs_a_format_and_is_refused_by_its_length_alone(port, kafka, t
     assert port.end(topic) == 0
 
 
+def test_a_refused_body_creates_no_topic(tmp_path):
+    with HTTPBroker(tmp_path / "data") as node:
+        port = Port(node.http_address)
+        assert port.produce("second", b"{").code == 400
+        assert port.produce_v3("third", vaule={}).code == 42206
+        assert port.add("created", [1]) == [(0, 0)]
+        assert set(port.get("/topics").ok()) - {"_schemas"} == {"created"}
+
+
 @pytest.mark.parametrize("format", ["json", "string", "avro"])
 def test_a_record_that_does_not_decode_blocks_no_reader(port, kafka, topic, format):
     kafka.queue(topic)
@@ -439,6 +448,14 @@ def test_a_renewed_lock_outlasts_one_that_expires(node, port, kafka, topic):
     wait_settled(node, topic, 2)
 
 
+def test_a_refused_renewal_does_not_say_that_the_lock_has_ended(port, kafka, topic):
+    port.add(kafka.queue(topic, 1, {"share.renew.acknowledge.enable": "false"}), [0])
+    jobs = port.jobs(topic, topic, 1)
+    refusal = port.settle(topic, "renew", jobs)
+    port.settle(topic, "accept", jobs).ok()
+    assert refusal.code == 40903 and "share.renew.acknowledge.enable" in refusal.body["message"]
+
+
 def test_a_job_waits_for_its_time_and_its_back_off(port, kafka, topic):
     kafka.queue(topic, 1, {"share.delivery.time.header": "due", "share.retry.backoff.ms": 500})
     due = time.time() + 0.5
@@ -534,6 +551,19 @@ def test_an_assigned_consumer_begins_at_kafkas_commit_and_seeks_by_time(port, ka
     assert values(consumer.take(1)) == [3]
     consumer.post("positions", timestamps=[place | {"timestamp": "2026-01-01T12:00:00Z"}]).ok()
     assert values(consumer.take(2)) == [2, 3]
+
+
+@pytest.mark.parametrize("source", ["subscription", "assignments"])
+def test_a_consumer_reads_a_replaced_topic_from_its_start(port, kafka, topic, source):
+    port.add(kafka.create(topic), range(3))
+    consumer = Instance(port, topic, commits=True)
+    consumer.create().ok()
+    partitions = {"partitions": [{"topic": topic, "partition": 0}]}
+    consumer.post(source, **({"topics": [topic]} if source == "subscription" else partitions)).ok()
+    assert values(consumer.take(3)) == [0, 1, 2]
+    kafka.admin.delete_topics([topic])[topic].result(SECONDS)
+    port.add(kafka.create(topic), range(10, 15))
+    assert values(consumer.take(1)) == list(range(10, 15))
 
 
 def test_a_consumers_mistakes_are_named(port, kafka, topic):
