@@ -218,6 +218,13 @@ def test_version_3_finds_a_schema_by_id_version_or_subject(port, kafka, topic):
     assert port.end(topic) == 5
 
 
+def test_a_schema_id_must_be_of_the_topics_subject(port, kafka, topic):
+    record, other = [{"value": {"x": 1}}], kafka.create(f"{topic}-other")
+    said = port.produce(kafka.create(topic), record, "avro", value_schema=SCHEMAS["avro"]).ok()
+    refusal = port.produce(other, record, "avro", value_schema_id=said["value_schema_id"])
+    assert (refusal.code, port.end(other)) == (42205, 0)
+
+
 def test_large_numbers_keep_every_digit(port, kafka, topic):
     kafka.create(topic)
     text = b"[9007199254740993,123456789012345678901234567890,0.10000000000000000000001]"
