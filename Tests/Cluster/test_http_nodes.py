@@ -113,16 +113,19 @@ def test_events_outlast_a_lost_majority_with_status_200(nodes, port, kafka, topi
     for node in others:
         node.kill()
 
-    def is_unavailable():
-        assert events.once() == []
-        return events.text.startswith(":")
+    def listen_until(condition, what):
+        def is_reached():
+            assert events.once() == []
+            return condition()
 
-    eventually(is_unavailable, "the events have a comment instead of an error")
-    assert alone.read(topic, offset=1, timeout=0).code == 503
+        eventually(is_reached, what)
+
+    # The survivor may still lead for a moment.
+    listen_until(lambda: alone.read(topic, offset=1, timeout=0).code == 503, "a plain read fails")
+    assert events.once() == [] and events.text.startswith(":")
     for node in others:
         start(node)
-    eventually(lambda: events.once() == [] and all(node.passes("/readyz") for node in others),
-               "the nodes are back")
+    listen_until(lambda: all(node.passes("/readyz") for node in others), "the nodes are back")
     nodes.wait_healthy()
     port.add(topic, range(3, 6), 3)
     assert sorted(events.values(3)) == [3, 4, 5]
