@@ -206,7 +206,10 @@ let package = Package(
         module(
             "Broker",
             in: .node,
-            ["KafkaAPIs", "Operations", "Links", "PartitionStates", "BucketReplication", "HTTPProxy"]
+            [
+                "KafkaAPIs", "Operations", "Links", "PartitionStates", "BucketReplication",
+                "HTTPProxy",
+            ]
         ),
 
         module("Inspection", in: .management, ["PartitionStates"]),

@@ -14,6 +14,8 @@ from confluent_kafka import Producer, TopicPartition
 import share_groups
 from broker import ROOT
 from cluster import eventually
+from command import Chronik
+from console_api import Caller
 from http_api import (
     DOCUMENT,
     OPERATIONS,
@@ -56,6 +58,7 @@ def node(tmp_path_factory):
     settings = (
         "auto.create.topics.enable=false", "offsets.topic.num.partitions=1",
         "transaction.state.log.num.partitions=1", "log.retention.check.interval.ms=200",
+        "admin.console.writers=all",
         "group.consumer.min.heartbeat.interval.ms=100", "group.consumer.heartbeat.interval.ms=200",
     )
     with HTTPBroker(tmp_path_factory.mktemp("data"), *settings) as node:
@@ -268,6 +271,55 @@ def test_a_request_that_is_written_in_part_fails_and_names_what_is_written(port,
     assert port.add(topic, [1, 2], 2) == [(0, 1), (1, 0)]
 
 
+def test_a_record_that_is_too_large_holds_back_no_other(port, kafka, topic):
+    kafka.create(topic, 1, {"max.message.bytes": "2000"})
+    response = port.produce(topic, [{"value": value} for value in (0, 1, "x" * 5_000, 2, 3)])
+    assert response.code == 413
+    assert [place["offset"] for place in response.body["offsets"]] == [0, 1, None, 2, 3]
+    assert values(port.read(topic).ok()) == [0, 1, 2, 3]
+
+
+def test_a_split_batch_does_not_shrink_those_of_later_requests(node, port, kafka, topic):
+    kafka.create(topic, 1, {"max.message.bytes": "5000"})
+    port.add(topic, ["x" * 3_000] * 2)
+    syncs = node.metric("chronik_wal_fdatasyncs_total")
+    port.add(topic, range(200))
+    assert node.metric("chronik_wal_fdatasyncs_total") - syncs < 100
+
+
+def test_fluent_bit_gets_a_response_that_it_can_read(port, kafka, topic):
+    headers = {"Content-Type": media_type("json"), "User-Agent": "Fluent-Bit"}
+    body = {"records": [{"value": n} for n in range(1_000)]}
+    response = port.request("POST", f"/topics/{kafka.create(topic)}", body, headers)
+    assert response.status == 200 and 0 < int(response.headers["Content-Length"]) < 3_000
+    assert port.end(topic) == 1_000
+
+
+def test_a_records_own_partition_wins_and_base64_needs_no_padding(port, kafka, topic):
+    body = {"records": [{"value": "Zm8"}, {"value": "Zg", "partition": 1}]}
+    headers = {"Content-Type": media_type("binary")}
+    port.request("POST", f"/topics/{kafka.create(topic, 2)}/partitions/0", body, headers).ok()
+    stored = kafka.stored(topic, 2)
+    assert {place: stored[place].value() for place in stored} == {(0, 0): b"fo", (1, 0): b"f"}
+
+
+def test_a_body_is_refused_for_memory_only_if_it_can_never_fit(tmp_path):
+    with HTTPBroker(tmp_path, f"memory.bytes={64 << 20}") as node:
+        port = Port(node.http_address)
+        port.add("large", ["x" * 600_000])
+        response = port.produce("large", [{"value": "x" * 600_000}] * 6)
+        assert response.code == 413 and "memory.bytes" in response.body["message"]
+
+
+def test_protobuf_has_its_default_values_and_json_names(port, kafka, topic):
+    schema = """syntax = "proto3"; enum Speed { HIGH = 0; LOW = 1; }
+        message Reading { int32 sensor_id = 1; Speed speed = 2; repeated string tags = 3;
+                          optional string note = 4; map<string, int32> counts = 5; bytes raw = 6; }"""
+    port.produce(kafka.create(topic), [{"value": {}}], "protobuf", value_schema=schema).ok()
+    complete = {"sensorId": 0, "speed": "HIGH", "tags": [], "counts": {}, "raw": ""}
+    assert values(port.read(topic, format="protobuf").ok()) == [complete]
+
+
 def after_a_good_record(record):
     return b'{"records": [{"value": "AA=="}, %s]}' % record
 
@@ -286,7 +338,7 @@ BAD_BODIES = {
     "misspelt value": ("json", after_a_good_record(b'{"key": 1, "vaule": 1}'), 42206, "'vaule'"),
     "repeated value": ("json", after_a_good_record(b'{"value": 1, "value": 2}'), 42206, "once"),
     "deep": ("json", after_a_good_record(b'{"value": %s}' % (b"[" * 10**5)), 413, "100 levels"),
-    "many": ("json", after_a_good_record(b",".join([b'{"key":1}'] * 50_000)), 413, "50000"),
+    "many": ("json", after_a_good_record(b",".join([b'{"key":1}'] * 200_000)), 413, "200000"),
     "no Base64": ("binary", after_a_good_record(b'{"value": "a b"}'), 42206, "record 1"),
     "no partition": ("json", after_a_good_record(b'{"key": 1, "partition": 1}'), 40402, "0 to 0"),
     "no schema": ("avro", avro_body({"x": 1}), 42202, "value_schema"),
@@ -571,6 +623,60 @@ def test_a_consumer_reads_a_replaced_topic_from_its_start(port, kafka, topic, so
     kafka.admin.delete_topics([topic])[topic].result(SECONDS)
     port.add(kafka.create(topic), range(10, 15))
     assert values(consumer.take(1)) == list(range(10, 15))
+
+
+def test_a_deleted_topic_does_not_stop_the_consumer_of_others(port, kafka, topic):
+    first, second = kafka.create(f"{topic}.1"), kafka.create(f"{topic}.2")
+    port.add(first, [1])
+    consumer = Instance(port, topic, commits=True).subscribed(first, second)
+    assert values(consumer.take(1)) == [1]
+    kafka.admin.delete_topics([first])[first].result(SECONDS)
+    port.add(second, [2])
+    assert values(consumer.take(1)) == [2]
+    assert consumer.delete().code == 204
+
+
+def test_a_busy_partition_does_not_put_off_the_reset_of_another(port, kafka, topic):
+    port.add(kafka.create(topic, 2), range(2), 2)
+    consumer = Instance(port, topic).subscribed(topic)
+    consumer.take(2)
+    port.add(topic, ["deleted"] * 2 + ["kept"])
+    [deleted] = kafka.admin.delete_records([TopicPartition(topic, 0, 3)]).values()
+    deleted.result(SECONDS)
+    found = []
+    for _ in range(2):
+        port.produce(topic, [{"value": "busy", "partition": 1}]).ok()
+        found += values(consumer.poll().ok())
+    assert sorted(found) == ["busy", "busy", "kept"]
+
+
+def test_plans_count_the_jobs_that_http_workers_hold(node, port, kafka, topic):
+    port.add(kafka.queue(topic), range(3))
+    jobs, chronik = port.jobs(topic, topic, 2), Chronik(CHRONIK_BROKERS=node.address)
+    console = Caller(node.admin_address)
+
+    def plans():
+        for words in ["delete"], ["seek", "--to-start"], ["delete-offsets", "--topic", topic]:
+            done = chronik.run("group", words[0], topic, *words[1:], "--dry-run")
+            yield done.stdout + done.stderr
+        yield str(console.request("POST", "/api/v1/group/delete", {"group": topic, "dry_run": True}))
+        yield str(console.reset(group=topic, topic=topic, to="start", dry_run=True))
+
+    for plan in plans():
+        assert "Workers on the HTTP port hold 2 jobs" in plan
+    port.settle(topic, "accept", jobs).ok()
+    assert not any("HTTP" in plan for plan in plans())
+
+
+def test_http_workers_leave_half_of_the_share_sessions_to_kafkas_consumers(tmp_path):
+    with HTTPBroker(tmp_path, "group.share.max.share.sessions=4") as node:
+        port = Port(node.http_address)
+        port.add(Kafka(node.address, [port]).queue("few"), range(4))
+        held = port.jobs("few", "few", 2, most=1)
+        assert "settle them" in port.receive("few", "few").body["message"]
+        assert node.metric("chronik_share_sessions") == 2
+        port.settle("few", "accept", held[:1]).ok()
+        assert values(port.jobs("few", "few", 1)) == [2]
 
 
 def test_a_consumers_mistakes_are_named(port, kafka, topic):

@@ -1,5 +1,8 @@
 """Any of three nodes serves any HTTP request, behind a load balancer and while nodes fail."""
 
+import base64
+import struct
+
 import pytest
 from confluent_kafka import Producer
 from confluent_kafka.admin import NewTopic
@@ -160,3 +163,27 @@ def test_only_the_node_that_allows_it_admits_anonymous_callers_to_all_nodes(clus
     # These groups have different coordinators.
     for group in "abc":
         assert sorted(values(Instance(port, group).subscribed("open").take(3))) == [0, 1, 2]
+
+
+def test_a_receipt_that_names_no_node_is_refused(port, topic):
+    for leader, code in (-1, 42206), (0, 40904), (2**31 - 1, 40904):
+        receipt = base64.urlsafe_b64encode(struct.pack(">bi28x", 1, leader)).decode()
+        assert port.settle(topic, "accept", [{"receipt": receipt}]).code == code
+
+
+def test_a_consumer_gets_the_records_again_that_a_client_has_left_behind(nodes, kafka, topic):
+    """Only one node has the instance, so the others must pass the loss on."""
+    consumer = Instance(balancer(nodes.nodes), kafka.create(topic), commits=True).subscribed(topic)
+    eventually(lambda: consumer.poll().ok() == [] and consumer.partitions(), "it has the partition")
+    path = f"{consumer.path}/records?timeout=20000&max_bytes={8 << 20}"
+    for node in nodes.nodes:
+        port = balancer([node])
+        port.leave_waiting("GET", path, {"": ""}).close()
+        port.add(topic, ["after the client"])
+        assert values(consumer.take(1)) == ["after the client"]
+
+        offsets = {offset for _, offset in port.add(topic, ["x" * 500_000] * 14)}
+        with port.connect("GET", path, 0, receive_buffer=4_096) as link:
+            assert link.recv(12) == b"HTTP/1.1 200"
+        while offsets:
+            offsets -= {record["offset"] for record in consumer.take(1)}

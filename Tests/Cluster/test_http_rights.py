@@ -187,3 +187,27 @@ def test_the_console_obeys_its_users_quota(site):
 
     assert_limited(produce)
     assert site.user("app").end(topic) == 2 * COUNT
+
+
+def test_a_producers_debt_holds_back_no_acknowledgement_and_no_read(site):
+    login, topic = limited(site, "debtor", "producer_byte_rate")
+    ports = [balancer([node], token=site.token(*login)) for node in site.nodes]
+    jobs = ports[0].jobs(topic, topic, len(ports))
+    site.chronik.run("quota", "set", "--user", login[0], "producer_byte_rate=5000")
+    ports[0].add(topic, ["x" * 500_000])
+    for port, job in zip(ports, jobs, strict=True):
+        port.settle(topic, "accept", [job]).ok()
+        assert port.read(topic, max_bytes=1).ok()
+
+
+def test_a_search_goes_to_the_end_under_a_quota(site):
+    login, topic = limited(site, "searcher", "consumer_byte_rate")
+    site.user("app").add(topic, ["x" * 200_000])
+    site.user("app").add(topic, ["needle"])
+    console = Caller(site.nodes[0].admin_address).log_in(token=site.token(*login))
+    query, found = {"from": "start"}, {"at_end": False, "records": []}
+    while not found["at_end"] and not found["records"]:
+        found = console.get(f"topics/{topic}/records", filter="needle", **query)
+        assert found["problems"] == []
+        query = {"cursor": found["cursor"]}
+    assert len(found["records"]) == 1

@@ -12,6 +12,7 @@ from confluent_kafka import AcknowledgeType, Producer
 
 import share_groups
 from cluster import SECONDS, eventually
+from http_api import Port
 from links import Site, values
 from ports import free_address
 from registry import SETTING, ask, fixed, url_of
@@ -112,6 +113,29 @@ def test_a_switch_and_a_switch_back_repeat_no_job_and_lose_none(cluster_factory,
     assert work_until_last(east) == [b"late"]
     assert values(east.read("dlq.jobs")) == [b"broken"] * 2
     assert start_of(east) == 0
+
+
+def test_a_cut_over_names_http_workers_and_the_mirror_refuses_them_until_then(cluster_factory):
+    addresses = free_address(), free_address()
+    east, west = (Site(cluster_factory, f"http.addr={one}", count=1).start() for one in addresses)
+    source, mirror = map(Port, addresses)
+    east.chronik.run("topic", "create", "jobs", "-p", 1)
+    configure(east, GROUP, share_groups.EARLIEST)
+    source.add("jobs", range(2))
+    held = source.jobs(GROUP, "jobs", 1)
+    west.chronik.run("link", "create", "standby", "--from", east.bootstrap)
+    eventually(lambda: start_of(west) == 0, "the group follows")
+    assert "copies this group's progress" in mirror.receive(GROUP, "jobs").body["message"]
+
+    def plan():
+        done = west.chronik.run("link", "promote", "standby", "--dry-run", code=None)
+        return done.stdout + done.stderr
+
+    assert "has HTTP workers on the source" in plan()
+    source.settle(GROUP, "accept", held).ok()
+    assert "HTTP workers" not in plan()
+    west.chronik.run("link", "promote", "standby", "--yes")
+    assert [job["value"] for job in mirror.jobs(GROUP, "jobs", 1)] == [1]
 
 
 def test_a_failover_repeats_jobs_and_skips_schema_ids(cluster_factory):

@@ -131,7 +131,9 @@ package final class ClusterClient: @unchecked Sendable {
         _ operation: @escaping @Sendable (Item) async throws(ClientError) -> Value
     ) async -> [Result<Value, ClientError>] {
         if items.count == 1 {
-            do { return [.success(try await operation(items[0]))] } catch { return [.failure(error)] }
+            do { return [.success(try await operation(items[0]))] } catch {
+                return [.failure(error)]
+            }
         }
         return await withTaskGroup(of: (Int, Result<Value, ClientError>).self) { group in
             var results: [(Int, Result<Value, ClientError>)] = []

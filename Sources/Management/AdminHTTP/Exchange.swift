@@ -103,7 +103,9 @@ final class Exchange: HTTPExchange {
     /// A write to a socket that its client has closed succeeds, so that is checked before the response.
     func reportLoss(isCertain: Bool) {
         let onEnd = state.withLock { state -> (@Sendable () -> Void)? in
-            guard case .responded(let onEnd?) = state, isCertain || socket.hasPeerClosed else { return nil }
+            guard case .responded(let onEnd?) = state, isCertain || socket.hasPeerClosed else {
+                return nil
+            }
             state = .responded(onEnd: nil)
             return onEnd
         }

@@ -107,7 +107,12 @@ struct ClientLayer: Sendable {
             log: boot.log,
             metrics: metrics
         )
-        inside = NodeClients(listeners: listeners, router: router, cluster: control.cluster, on: platform)
+        inside = NodeClients(
+            listeners: listeners,
+            router: router,
+            cluster: control.cluster,
+            on: platform
+        )
         boot.calls.register(
             ForwardedGroupRequests(router: router, listeners: listeners, on: boot.loop)
         )

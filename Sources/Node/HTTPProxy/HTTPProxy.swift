@@ -6,7 +6,7 @@ import NodeCore
 import Platform
 import Security
 
-/// Serves the HTTP port's routes on any node: docs/internals/http.md.
+/// Serves the HTTP port's routes on any node: docs/internals/http-port.md.
 ///
 /// It is confined to the first event loop.
 package final class HTTPProxy: ProxyBackend, LongCallHandler, @unchecked Sendable {

@@ -23,13 +23,16 @@ struct MetadataRoutes {
         case .topics:
             let (image, access) = (call.node.cluster.image, call.access(.metadata))
             return try await call.work {
-                let visible = image.sortedTopics.filter { !$0.isInternal && access.isVisible($0.name) }
+                let visible = image.sortedTopics.filter {
+                    !$0.isInternal && access.isVisible($0.name)
+                }
                 return .v2(.array(visible.map { .string($0.name) }))
             }
         case .clusters:
             let list: JSONValue = .object([
                 "kind": .string("KafkaClusterList"),
-                "metadata": .object(["self": .string("\(call.baseURL)/v3/clusters"), "next": .null]),
+                "metadata": .object(["self": .string("\(call.baseURL)/v3/clusters"), "next": .null]
+                ),
                 "data": .array([cluster]),
             ])
             return .json(list)
@@ -45,7 +48,8 @@ struct MetadataRoutes {
         return .object([
             "kind": .string("KafkaCluster"),
             "metadata": .object([
-                "self": .string("\(call.baseURL)/v3/clusters/\(id)"), "resource_name": .string("crn:///kafka=\(id)"),
+                "self": .string("\(call.baseURL)/v3/clusters/\(id)"),
+                "resource_name": .string("crn:///kafka=\(id)"),
             ]),
             "cluster_id": .string(id),
         ])
@@ -55,10 +59,13 @@ struct MetadataRoutes {
         if call.path.route == .offsets {
             let partition = try call.partition(of: topic)
             let start = try await call.offsets(.earliest, of: [partition])[partition]
-            let end = try await OffsetLookup(.latest, in: call.client).offsets(of: [partition])[partition]
+            let end = try await OffsetLookup(.latest, in: call.client).offsets(of: [partition])[
+                partition
+            ]
             return .object(["beginning_offset": .optional(start), "end_offset": .optional(end)])
         }
-        let partitions = try await call.client.metadata(of: [topic.name]).topic(topic.name).partitions
+        let partitions = try await call.client.metadata(of: [topic.name]).topic(topic.name)
+            .partitions
         switch call.path.route {
         case .partition:
             let index = try call.partition(of: topic).partition
@@ -75,7 +82,8 @@ struct MetadataRoutes {
     /// Null for a caller who may not see them.
     private func configs(of topic: MetadataImage.Topic) async throws -> JSONValue {
         guard call.access(.describeConfigs).allows(.describeConfigs, on: .topic(topic.name)),
-            let result = try await call.client.send(DescribeConfigsRequest(.topic, [topic.name])).results.first
+            let result = try await call.client.send(DescribeConfigsRequest(.topic, [topic.name]))
+                .results.first
         else { return .null }
         try ClientError.check(result.errorCode, "topic \(topic.name)", message: result.errorMessage)
         return .object(result.configs.map { ($0.name, .optional($0.value?.wireText)) })
@@ -98,6 +106,9 @@ struct MetadataRoutes {
 extension ProxyCall {
     func requireClusterID() throws(ProxyError) {
         guard path.cluster != node.cache.clusterID else { return }
-        throw ProxyError(.noRoute, "this cluster's id is \(node.cache.clusterID), not \(path.cluster.quotedInput)")
+        throw ProxyError(
+            .noRoute,
+            "this cluster's id is \(node.cache.clusterID), not \(path.cluster.quotedInput)"
+        )
     }
 }

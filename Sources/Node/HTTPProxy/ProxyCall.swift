@@ -76,8 +76,12 @@ final class ProxyCall: @unchecked Sendable {
     }
 
     /// Parses the body and runs `read` on it, on the worker unless that takes longer than the work.
-    func body<Value: Sendable>(_ read: @escaping @Sendable (RequestJSON) throws -> Value) async throws -> Value {
-        guard request.body.count > 16 << 10 else { return try read(RequestJSON(parsing: request.body)) }
+    func body<Value: Sendable>(
+        _ read: @escaping @Sendable (RequestJSON) throws -> Value
+    ) async throws -> Value {
+        guard request.body.count > 16 << 10 else {
+            return try read(RequestJSON(parsing: request.body))
+        }
         // The body is copied, and so are the records in it.
         let copies = 2 * request.body.count
         try reserve(copies, besides: request.body.count)
@@ -88,14 +92,18 @@ final class ProxyCall: @unchecked Sendable {
         }
     }
 
-    func work<Value: Sendable>(_ body: @escaping @Sendable () throws -> Value) async throws -> Value {
+    func work<Value: Sendable>(_ body: @escaping @Sendable () throws -> Value) async throws -> Value
+    {
         try await node.worker.run { Result { try body() } }.get()
     }
 
     /// Any thread may call it; `held` is what the request has already.
     func reserve(_ bytes: Int, besides held: Int = 0) throws {
         guard bytes + held <= node.memory.limit else {
-            throw ProxyError(.tooLarge, "the request needs more than the HTTP port's \(node.memory.limit) bytes of memory; send less, or raise memory.bytes")
+            throw ProxyError(
+                .tooLarge,
+                "the request needs more than the HTTP port's \(node.memory.limit) bytes of memory; send less, or raise memory.bytes"
+            )
         }
         guard exchange.reserve(bytes) else { throw ProxyError.noMemory }
     }
@@ -123,7 +131,9 @@ final class ProxyCall: @unchecked Sendable {
         if operation == .write {
             let code = try await client.metadata(of: [name], creating: true).topics.first?.errorCode
             let error = ClientError.errorCode(code ?? 0, "creating the topic \(name.quotedInput)")
-            let missing: [ErrorCode?] = [ErrorCode.none, .unknownTopicOrPartition, .invalidTopicException]
+            let missing: [ErrorCode?] = [
+                ErrorCode.none, .unknownTopicOrPartition, .invalidTopicException,
+            ]
             if !missing.contains(error.code), !error.isRetriable { throw error }
         }
         let isCurrent = await node.cluster.metadata.isCurrent()
@@ -148,10 +158,14 @@ final class ProxyCall: @unchecked Sendable {
         of partitions: [TopicPartition]
     ) async throws -> [TopicPartition: Int64] {
         guard !partitions.isEmpty else { return [:] }
-        return try await OffsetLookup(position, readCommitted: true, in: client).offsets(of: partitions)
+        return try await OffsetLookup(position, readCommitted: true, in: client).offsets(
+            of: partitions
+        )
     }
 
-    func pause(_ nanoseconds: Int64 = RetryWindow.backoff) async { await loop.sleep(nanoseconds: nanoseconds) }
+    func pause(_ nanoseconds: Int64 = RetryWindow.backoff) async {
+        await loop.sleep(nanoseconds: nanoseconds)
+    }
 }
 
 extension MetadataImage.Topic {
@@ -161,7 +175,10 @@ extension MetadataImage.Topic {
 
     func partition(_ index: Int64) throws(ProxyError) -> TopicPartition {
         guard (0..<Int64(partitions.count)).contains(index) else {
-            throw ProxyError(.noPartition, "the topic '\(name)' has the partitions 0 to \(partitions.count - 1)")
+            throw ProxyError(
+                .noPartition,
+                "the topic '\(name)' has the partitions 0 to \(partitions.count - 1)"
+            )
         }
         return TopicPartition(topic: name, partition: Int32(index))
     }

@@ -28,25 +28,46 @@ final class ProxyMetrics: Sendable {
             "chronik_http_produce_latency_seconds",
             "Time from the end of a produce's body on the HTTP port to its response."
         )
-        written = metrics.counter("chronik_http_records_written_total", "Records that were written over HTTP.")
+        written = metrics.counter(
+            "chronik_http_records_written_total",
+            "Records that were written over HTTP."
+        )
         delivered = metrics.counter(
             "chronik_http_records_delivered_total",
             "Records and jobs that this node has put into HTTP responses."
         )
-        waiting = metrics.gauge("chronik_http_requests_in_progress", "Requests on the HTTP port that have no response yet.")
-        consumers = metrics.gauge("chronik_http_consumers", "Consumer instances of the HTTP ports that live on this node.")
-        lockedJobs = metrics.gauge("chronik_http_locked_jobs", "Jobs of this node's partitions that HTTP workers hold.")
-        metrics.sampled("chronik_http_memory_bytes", "Memory of the HTTP port's connections, requests and responses.", kind: .gauge) {
+        waiting = metrics.gauge(
+            "chronik_http_requests_in_progress",
+            "Requests on the HTTP port that have no response yet."
+        )
+        consumers = metrics.gauge(
+            "chronik_http_consumers",
+            "Consumer instances of the HTTP ports that live on this node."
+        )
+        lockedJobs = metrics.gauge(
+            "chronik_http_locked_jobs",
+            "Jobs of this node's partitions that HTTP workers hold."
+        )
+        metrics.sampled(
+            "chronik_http_memory_bytes",
+            "Memory of the HTTP port's connections, requests and responses.",
+            kind: .gauge
+        ) {
             Double(memory.usedBytes)
         }
-        metrics.sampled("chronik_http_memory_limit_bytes", "The HTTP port's share of memory.bytes.", kind: .gauge) {
+        metrics.sampled(
+            "chronik_http_memory_limit_bytes",
+            "The HTTP port's share of memory.bytes.",
+            kind: .gauge
+        ) {
             Double(memory.limit)
         }
     }
 
     func count(_ kind: Route.Kind, status: Int, nanoseconds: Int64) {
         let counters = requests[kind]
-        (status < 400 ? counters?.ok : status < 500 ? counters?.refused : counters?.failed)?.increment()
+        (status < 400 ? counters?.ok : status < 500 ? counters?.refused : counters?.failed)?
+            .increment()
         if kind == .produce { produceLatency.record(nanoseconds) }
     }
 }

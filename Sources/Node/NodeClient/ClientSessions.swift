@@ -65,8 +65,14 @@ final class ClientSessions: LongCallHandler, NodeCallHandler, @unchecked Sendabl
         return InternalSession(client, router: router)
     }
 
-    func serve(_ frame: ByteSlice, in session: InternalSession, patience: Int64) async -> SessionOutcome {
-        guard let outcome = await session.serve(frame, patience: patience) else { return .overQuota }
+    func serve(
+        _ frame: ByteSlice,
+        in session: InternalSession,
+        patience: Int64
+    ) async -> SessionOutcome {
+        guard let outcome = await session.serve(frame, patience: patience) else {
+            return .overQuota
+        }
         guard case .response(let rope) = outcome else { return .closed }
         if let whole = rope.contiguous { return .response(whole.dropFirst(4)) }
         router.budget.addResponses(rope.count)
@@ -93,10 +99,17 @@ final class ClientSessions: LongCallHandler, NodeCallHandler, @unchecked Sendabl
 
     private func respond(to request: ForwardedRequest) async -> ByteSlice {
         let caller = NodeCaller(
-            ClientIdentity(principal: request.principal, groups: request.groups, host: request.host, listener: ""),
+            ClientIdentity(
+                principal: request.principal,
+                groups: request.groups,
+                host: request.host,
+                listener: ""
+            ),
             at: .console
         )
-        guard admits(request.frame, of: caller) else { return ByteSlice(ForwardedRequest.loginRequired) }
+        guard admits(request.frame, of: caller) else {
+            return ByteSlice(ForwardedRequest.loginRequired)
+        }
         let session = open(for: caller)
         defer { session.client.end() }
         guard case .response(let bytes) = await serve(request.frame, in: session, patience: 0),

@@ -76,4 +76,3 @@ package struct ForwardedRequest: Sendable, Equatable, BinaryCodable {
         else: { _ in .invalidLength(0) }
     )
 }
-

@@ -145,9 +145,17 @@ package final class LongCalls: NodeCallHandler, @unchecked Sendable {
             budget.addResponses(-payload.count)
         }
         repeat {
-            let (bytes, offset) = (rest.prefix(Self.partBytes), UInt32(clamping: payload.count - rest.count))
+            let (bytes, offset) = (
+                rest.prefix(Self.partBytes), UInt32(clamping: payload.count - rest.count)
+            )
             rest = rest.dropFirst(bytes.count)
-            let part = LongCallPart(id: key.id, kind: kind, offset: offset, isLast: rest.isEmpty, bytes: bytes)
+            let part = LongCallPart(
+                id: key.id,
+                kind: kind,
+                offset: offset,
+                isLast: rest.isEmpty,
+                bytes: bytes
+            )
             guard cluster.isLive(key.node),
                 (try? await network.send(Self.call, part, to: key.node, within: Self.partTimeout))
                     == true

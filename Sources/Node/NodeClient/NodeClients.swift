@@ -17,7 +17,9 @@ package final class NodeClients: @unchecked Sendable {
     package enum Traffic: Sendable {
         case produce, fetch, other
 
-        package init(of api: APIKey) { self = api == .produce ? .produce : api == .fetch ? .fetch : .other }
+        package init(of api: APIKey) {
+            self = api == .produce ? .produce : api == .fetch ? .fetch : .other
+        }
     }
 
     private struct Key: Hashable {
@@ -86,7 +88,10 @@ package final class NodeClients: @unchecked Sendable {
     /// The same client for as long as the caller keeps using it.
     package func client(for caller: NodeCaller, _ traffic: Traffic) -> ClusterClient {
         cluster.loop.preconditionInEventLoop()
-        return clients.value(of: Key(caller: caller, traffic: traffic), at: cluster.loop.clock.monotonic) {
+        return clients.value(
+            of: Key(caller: caller, traffic: traffic),
+            at: cluster.loop.clock.monotonic
+        ) {
             ClusterClient(
                 bootstrap: [SocketAddress(insideNode: cluster.nodeID)],
                 ClientSettings(clientID: caller.port.clientID),
@@ -111,7 +116,11 @@ package final class NodeClients: @unchecked Sendable {
             connection.versions = known.versions
         } else {
             connection.versions = try await connection.askVersions(timeout: settings.connectTimeout)
-            known[node] = KnownVersions(incarnation: incarnation, level: level, versions: connection.versions)
+            known[node] = KnownVersions(
+                incarnation: incarnation,
+                level: level,
+                versions: connection.versions
+            )
         }
         return connection
     }
@@ -131,7 +140,12 @@ extension ClusterClient {
             connection async throws(ClientError) in
             let watch = cancellation?.onCancel { connection.close() }
             defer { if let watch { cancellation?.forget(watch) } }
-            return try await connection.call(request, version: version, timeout: timeout, decoder: decoder)
+            return try await connection.call(
+                request,
+                version: version,
+                timeout: timeout,
+                decoder: decoder
+            )
         }
     }
 }

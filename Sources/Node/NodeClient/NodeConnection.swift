@@ -29,7 +29,12 @@ final class NodeConnection: BrokerConnection {
     private let closing = Cancellation()
     private var lastCorrelationID: Int32 = 0
 
-    init(to node: NodeID, for caller: NodeCaller, _ settings: ClientSettings, _ clients: NodeClients) {
+    init(
+        to node: NodeID,
+        for caller: NodeCaller,
+        _ settings: ClientSettings,
+        _ clients: NodeClients
+    ) {
         address = SocketAddress(insideNode: node)
         (self.caller, self.settings, self.clients) = (caller, settings, clients)
         route =
@@ -74,14 +79,18 @@ final class NodeConnection: BrokerConnection {
         switch outcome {
         case .response(let response): return response
         case .overQuota: throw .refused(.throttlingQuotaExceeded, "the quota is used up")
-        case .loginRequired: throw .authentication(address, reason: "a Kafka listener demands a login")
+        case .loginRequired:
+            throw .authentication(address, reason: "a Kafka listener demands a login")
         case .closed:
             close()
             throw .disconnected(address, request: api)
         }
     }
 
-    private func send(_ frame: ByteSlice, timeout: Int64) async throws(LongCalls.Failure) -> SessionOutcome {
+    private func send(
+        _ frame: ByteSlice,
+        timeout: Int64
+    ) async throws(LongCalls.Failure) -> SessionOutcome {
         let patience = timeout / 4
         switch route {
         case .local(let session):
@@ -89,9 +98,20 @@ final class NodeConnection: BrokerConnection {
         case .remote(let node, _) where !clients.reachesAllNodes:
             return try await forward(frame, to: node, timeout: timeout)
         case .remote(let node, let id):
-            let request = RemoteRequest(connection: id, caller: caller, patience: patience, frame: frame)
+            let request = RemoteRequest(
+                connection: id,
+                caller: caller,
+                patience: patience,
+                frame: frame
+            )
             let payload = ByteRope(request.encoded())
-            let (_, response) = try await clients.calls.call(.kafkaRequest, payload, at: node, within: timeout, closing)
+            let (_, response) = try await clients.calls.call(
+                .kafkaRequest,
+                payload,
+                at: node,
+                within: timeout,
+                closing
+            )
             return (try? SessionOutcome(decoding: response)) ?? .closed
         }
     }
@@ -105,7 +125,12 @@ final class NodeConnection: BrokerConnection {
         guard caller.port == .console, let network = clients.cluster.network else { throw .notSent }
         let request = ForwardedRequest(from: caller.identity, frame: frame)
         do {
-            let bytes = try await network.send(ForwardedRequest.call, request, to: node, within: timeout)
+            let bytes = try await network.send(
+                ForwardedRequest.call,
+                request,
+                to: node,
+                within: timeout
+            )
             if bytes == ByteSlice(ForwardedRequest.loginRequired) { return .loginRequired }
             return bytes.isEmpty ? .closed : .response(bytes)
         } catch .failed(.timedOut) {

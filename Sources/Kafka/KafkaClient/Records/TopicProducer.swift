@@ -135,7 +135,9 @@ package final class TopicProducer {
                     leaveOutFirst(of: partition, because: failure)
                 } else if allowsRetry(of: partition, after: failure) {
                     // A smaller batch needs neither a pause nor another leader.
-                    if failure.code != .messageTooLarge { (mustRetry, latestFailure) = (true, failure) }
+                    if failure.code != .messageTooLarge {
+                        (mustRetry, latestFailure) = (true, failure)
+                    }
                 } else {
                     fatal = fatal ?? failure
                 }
@@ -171,7 +173,9 @@ package final class TopicProducer {
 
     private func leaveOutFirst(of partition: Int32, because refusal: ClientError) {
         guard let lane = lanes[partition] else { return }
-        written.append(WrittenBatch(partition: partition, baseOffset: nil, count: 1, refusal: refusal))
+        written.append(
+            WrittenBatch(partition: partition, baseOffset: nil, count: 1, refusal: refusal)
+        )
         let rest = lane.waiting.dropFirst()
         lanes[partition] = Lane(waiting: rest.isEmpty ? [] : rest, sequence: lane.sequence)
         maxBatchRecords = .max

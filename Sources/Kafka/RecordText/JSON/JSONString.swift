@@ -32,11 +32,15 @@ enum JSONString {
             let word = bytes.loadUnaligned(fromByteOffset: at, as: UInt64.self).littleEndian
             // A byte's top bit is set if it is zero before a subtraction; a borrow changes only later ones.
             let (quotes, backslashes) = (word ^ (ones &* 0x22), word ^ (ones &* 0x5c))
-            let found = ((quotes &- ones) | (backslashes &- ones) | (word &- ones &* 0x20) | word) & (ones &* 0x80)
+            let found =
+                ((quotes &- ones) | (backslashes &- ones) | (word &- ones &* 0x20) | word)
+                & (ones &* 0x80)
             if found != 0 { return at + found.trailingZeroBitCount / 8 }
             at += 8
         }
-        while at < bytes.count, (0x20..<0x80).contains(bytes[at]), bytes[at] != 0x22, bytes[at] != 0x5c { at += 1 }
+        while at < bytes.count, (0x20..<0x80).contains(bytes[at]), bytes[at] != 0x22,
+            bytes[at] != 0x5c
+        { at += 1 }
         return at
     }
 
@@ -44,7 +48,8 @@ enum JSONString {
         guard at + 1 < bytes.count else { return nil }
         if "\"\\/bfnrt".utf8.contains(bytes[at + 1]) { return 2 }
         guard bytes[at + 1] == UInt8(ascii: "u"), at + 6 <= bytes.count else { return nil }
-        return bytes[at + 2..<at + 6].allSatisfy { $0 &- 0x30 < 10 || ($0 | 0x20) &- 0x61 < 6 } ? 6 : nil
+        return bytes[at + 2..<at + 6].allSatisfy { $0 &- 0x30 < 10 || ($0 | 0x20) &- 0x61 < 6 }
+            ? 6 : nil
     }
 }
 

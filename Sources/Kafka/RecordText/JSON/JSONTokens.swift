@@ -25,7 +25,12 @@ package struct JSONTokens: Sendable {
         /// Whether strings and numbers must be as RFC 8259 says.
         let isStrict: Bool
 
-        package init(maxDepth: Int = JSONTokens.maxDepth, maxTokens: Int = JSONTokens.maxTokens, listedDepth: Int = .max, isStrict: Bool = false) {
+        package init(
+            maxDepth: Int = JSONTokens.maxDepth,
+            maxTokens: Int = JSONTokens.maxTokens,
+            listedDepth: Int = .max,
+            isStrict: Bool = false
+        ) {
             (self.maxDepth, self.maxTokens) = (maxDepth, maxTokens)
             (self.listedDepth, self.isStrict) = (listedDepth, isStrict)
         }

@@ -148,7 +148,9 @@ final class ConsumerInstance: @unchecked Sendable {
             try await updateAssignment(for: call)
             // Short enough for the heartbeats, and for a deletion.
             let wait = min(max(0, deadline - call.now), .seconds(2))
-            if let records = try await read(within: wait, maxBytes: maxBytes, for: call) { return records }
+            if let records = try await read(within: wait, maxBytes: maxBytes, for: call) {
+                return records
+            }
         } while call.now < deadline && !call.departure.isCancelled && !end.isCancelled
         return ""
     }
@@ -157,7 +159,9 @@ final class ConsumerInstance: @unchecked Sendable {
         let names = try await topics(for: call)
         if !names.isEmpty || subscription != nil {
             let image = call.node.cluster.image
-            let ids = Dictionary(uniqueKeysWithValues: names.map { ($0, image.topic($0)?.id ?? .zero) })
+            let ids = Dictionary(
+                uniqueKeysWithValues: names.map { ($0, image.topic($0)?.id ?? .zero) }
+            )
             subscription = (ids, subscription?.since ?? call.now)
             try await heartbeat(now: call.now)
         }
@@ -173,7 +177,11 @@ final class ConsumerInstance: @unchecked Sendable {
         positions.note(committed: stored)
     }
 
-    private func read(within wait: Int64, maxBytes: Int64?, for call: ProxyCall) async throws -> String? {
+    private func read(
+        within wait: Int64,
+        maxBytes: Int64?,
+        for call: ProxyCall
+    ) async throws -> String? {
         let (held, revision) = (partitions, positions.revision)
         let before = positions.next.filter { held.contains($0.key) }
         guard !before.isEmpty else {
@@ -184,7 +192,11 @@ final class ConsumerInstance: @unchecked Sendable {
         var frame = Frame()
         let outcome = try await reader.read(within: wait, in: &frame)
         let hasRecords = reader.renderer.count > 0
-        if !hasRecords, let failure = outcome.failure, failure.code == .overQuota || failure == .noMemory { throw failure }
+        if !hasRecords, let failure = outcome.failure,
+            failure.code == .overQuota || failure == .noMemory
+        {
+            throw failure
+        }
         let reset = try await resetOffsets(of: outcome.outOfRange, for: call)
         let image = call.node.cluster.image
         positions.forgetDeletedTopics(in: image)

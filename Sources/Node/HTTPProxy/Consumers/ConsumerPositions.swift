@@ -22,12 +22,16 @@ struct ConsumerPositions {
     }
 
     mutating func note(committed offsets: [TopicPartition: Int64]) {
-        for (partition, offset) in offsets where next[partition] != nil { committed[partition] = offset }
+        for (partition, offset) in offsets where next[partition] != nil {
+            committed[partition] = offset
+        }
     }
 
     /// The records of a response that did not reach its client are read again.
     mutating func rewind(to earlier: [TopicPartition: Int64]) {
-        for (partition, offset) in earlier { next[partition] = next[partition].map { min($0, offset) } }
+        for (partition, offset) in earlier {
+            next[partition] = next[partition].map { min($0, offset) }
+        }
         revision += 1
     }
 

@@ -1,5 +1,6 @@
 import Admin
 import ClusterMetadata
+import ControlPlane
 import KafkaClient
 import KafkaProtocol
 import KafkaWire
@@ -67,7 +68,10 @@ struct InstanceRoutes {
             let asked = try await partitions(in: "partitions").map(\.partition)
             let position: OffsetLookup.Position =
                 call.path.route == .seekToEnd ? .latest : .earliest
-            let offsets = try await call.offsets(position, of: asked.isEmpty ? instance.partitions.sorted() : asked)
+            let offsets = try await call.offsets(
+                position,
+                of: asked.isEmpty ? instance.partitions.sorted() : asked
+            )
             instance.seek(to: offsets, in: call.node.cluster.image)
         default:
             try await instance.read(.nothing, for: call)
@@ -164,12 +168,17 @@ struct InstanceRoutes {
             byTime[try json.required("timestamp").time(), default: []].append(partition)
         }
         guard byTime.count <= Self.maxTimes else {
-            throw ProxyError(.tooLarge, "a request may name \(Self.maxTimes) different times; send several")
+            throw ProxyError(
+                .tooLarge,
+                "a request may name \(Self.maxTimes) different times; send several"
+            )
         }
         // The ends are read first, so that they include no record that arrives after the search.
         offsets.merge(try await call.offsets(.latest, of: byTime.values.joined().sorted())) { $1 }
         for (time, partitions) in byTime.sorted(by: { $0.key < $1.key }) {
-            offsets.merge(try await call.offsets(.time(time), of: partitions).filter { $0.value >= 0 }) { $1 }
+            offsets.merge(
+                try await call.offsets(.time(time), of: partitions).filter { $0.value >= 0 }
+            ) { $1 }
         }
         guard !offsets.isEmpty else {
             throw ProxyError(.badBody, "the body must be an object with offsets or timestamps")

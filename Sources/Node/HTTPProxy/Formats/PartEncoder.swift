@@ -1,4 +1,5 @@
 import Bytes
+import ClusterMetadata
 import JSONParsing
 import NodeClient
 import Platform

@@ -11,10 +11,15 @@ enum RecordFormat: String, CaseIterable, Sendable {
     /// Fluentd's plugin still sends version 1, whose bodies are the same.
     init?(mediaTypes: String?) {
         let prefix = "application/vnd.kafka."
-        for item in (mediaTypes ?? "").lowercased().utf8.split(whereSeparator: { ",; ".utf8.contains($0) }) {
-            guard item.starts(with: prefix.utf8) else { continue }
-            let words = item.dropFirst(prefix.utf8.count).split(separator: UInt8(ascii: ".")).map { String(decoding: $0, as: UTF8.self) }
-            if words.count == 2, words[1] == "v2+json" || words[1] == "v1+json", let format = Self(rawValue: words[0]) {
+        for item in (mediaTypes ?? "").lowercased().utf8.split(whereSeparator: {
+            ",; ".utf8.contains($0)
+        }) where item.starts(with: prefix.utf8) {
+            let words = item.dropFirst(prefix.utf8.count).split(separator: UInt8(ascii: ".")).map {
+                String(decoding: $0, as: UTF8.self)
+            }
+            if words.count == 2, words[1] == "v2+json" || words[1] == "v1+json",
+                let format = Self(rawValue: words[0])
+            {
                 self = format
                 return
             }

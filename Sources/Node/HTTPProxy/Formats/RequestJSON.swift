@@ -1,4 +1,5 @@
 import Bytes
+import ClusterMetadata
 import JSONParsing
 import Platform
 import RecordText
@@ -11,13 +12,20 @@ struct RequestJSON: Sendable {
         let bytes: ByteSlice
         let tokens: [JSONTokens.Token]
 
-        init(_ bytes: ByteSlice, _ tokens: [JSONTokens.Token]) { (self.bytes, self.tokens) = (bytes, tokens) }
+        init(_ bytes: ByteSlice, _ tokens: [JSONTokens.Token]) {
+            (self.bytes, self.tokens) = (bytes, tokens)
+        }
     }
 
     static let maxDepth = 100
     private static let maxTokens = 1_000_000
     /// A record's key and value are at this depth, and need no tokens for their insides.
-    private static let rules = JSONTokens.Rules(maxDepth: maxDepth, maxTokens: maxTokens, listedDepth: 4, isStrict: true)
+    private static let rules = JSONTokens.Rules(
+        maxDepth: maxDepth,
+        maxTokens: maxTokens,
+        listedDepth: 4,
+        isStrict: true
+    )
 
     private let document: Document
     private let index: Int
@@ -39,7 +47,10 @@ struct RequestJSON: Sendable {
                 "the body is nested deeper than \(Self.maxDepth) levels, or has more than \(Self.maxTokens) names and values around its records' contents; send less"
             )
         } catch {
-            throw ProxyError(.badRequest, "the body is invalid at byte \(tokens.at); expected one JSON object, in UTF-8")
+            throw ProxyError(
+                .badRequest,
+                "the body is invalid at byte \(tokens.at); expected one JSON object, in UTF-8"
+            )
         }
         self.init(Document(bytes, tokens.all), 0, "the body")
     }
@@ -52,9 +63,13 @@ struct RequestJSON: Sendable {
     /// As it is written.
     var bytes: ByteSlice { document.bytes[token.range] }
 
-    var isNull: Bool { token.kind == .literal && document.bytes[token.range.lowerBound] == UInt8(ascii: "n") }
+    var isNull: Bool {
+        token.kind == .literal && document.bytes[token.range.lowerBound] == UInt8(ascii: "n")
+    }
 
-    func invalid(_ expected: String) -> ProxyError { ProxyError(.badBody, "\(name) must be \(expected)") }
+    func invalid(_ expected: String) -> ProxyError {
+        ProxyError(.badBody, "\(name) must be \(expected)")
+    }
 
     // MARK: Objects and lists
 
@@ -62,7 +77,9 @@ struct RequestJSON: Sendable {
         let range = document.tokens[at].range
         return range.count == name.utf8CodeUnitCount + 2
             && document.bytes.withUnsafeBytes {
-                $0[range].dropFirst().starts(with: UnsafeBufferPointer(start: name.utf8Start, count: name.utf8CodeUnitCount))
+                $0[range].dropFirst().starts(
+                    with: UnsafeBufferPointer(start: name.utf8Start, count: name.utf8CodeUnitCount)
+                )
             }
     }
 
@@ -94,9 +111,12 @@ struct RequestJSON: Sendable {
         guard token.kind == .object else { throw invalid("an object") }
         var seen: UInt64 = 0
         for at in names {
-            guard let place = allowed.firstIndex(where: { isName(at, $0) }), seen & 1 << place == 0 else {
+            guard let place = allowed.firstIndex(where: { isName(at, $0) }), seen & 1 << place == 0
+            else {
                 let found = try RequestJSON(document, at, name).text().quotedInput
-                throw invalid("an object with \(allowed.map { "\($0)" }.joined(separator: ", ")), each at most once; remove \(found)")
+                throw invalid(
+                    "an object with \(allowed.map { "\($0)" }.joined(separator: ", ")), each at most once; remove \(found)"
+                )
             }
             seen |= 1 << place
         }
@@ -107,7 +127,10 @@ struct RequestJSON: Sendable {
         var (items, at) = ([RequestJSON](), index + 1)
         while at < token.next {
             guard items.count < limit else {
-                throw ProxyError(.tooLarge, "\(name) may have at most \(limit) entries; send several requests")
+                throw ProxyError(
+                    .tooLarge,
+                    "\(name) may have at most \(limit) entries; send several requests"
+                )
             }
             items.append(RequestJSON(document, at, item))
             at = document.tokens[at].next
@@ -122,11 +145,14 @@ struct RequestJSON: Sendable {
         guard token.kind == .string else { throw invalid("a string") }
         let inside = document.bytes[token.range.lowerBound + 1..<token.range.upperBound - 1]
         return inside.withUnsafeBytes {
-            JSONEscapes.occur(in: $0) ? JSONEscapes.all.replacing(in: $0) { ByteSlice(copying: $0) } : inside
+            JSONEscapes.occur(in: $0)
+                ? JSONEscapes.all.replacing(in: $0) { ByteSlice(copying: $0) } : inside
         }
     }
 
-    func text() throws(ProxyError) -> String { try utf8().withUnsafeBytes { String(decoding: $0, as: UTF8.self) } }
+    func text() throws(ProxyError) -> String {
+        try utf8().withUnsafeBytes { String(decoding: $0, as: UTF8.self) }
+    }
 
     /// A string's characters, or a literal as it is written; Confluent's proxy takes both for settings.
     var word: String { (try? text()) ?? String(decoding: bytes.prefix(64).array, as: UTF8.self) }
@@ -158,8 +184,12 @@ struct RequestJSON: Sendable {
     func base64() throws(ProxyError) -> ByteSlice {
         if token.kind == .string {
             var text = try utf8()
-            if text.count % 4 != 0 { text = ByteSlice(text.array + "===".utf8.prefix(4 - text.count % 4)) }
-            if let decoded = text.withUnsafeBytes(Base64.standard.decode(bytes:)) { return ByteSlice(decoded) }
+            if text.count % 4 != 0 {
+                text = ByteSlice(text.array + "===".utf8.prefix(4 - text.count % 4))
+            }
+            if let decoded = text.withUnsafeBytes(Base64.standard.decode(bytes:)) {
+                return ByteSlice(decoded)
+            }
         }
         throw invalid("a string in Base64; other values need another format, such as json")
     }
@@ -170,7 +200,11 @@ struct RequestJSON: Sendable {
     /// Like ``compact``, and with one spelling of each character, so that equal keys are equal bytes.
     var canonical: ByteSlice {
         guard bytes.withUnsafeBytes(JSONEscapes.occur),
-            let parsed = try? ExactJSON(parsing: bytes.array, maxDepth: Self.maxDepth, maxValues: 10_000)
+            let parsed = try? ExactJSON(
+                parsing: bytes.array,
+                maxDepth: Self.maxDepth,
+                maxValues: 10_000
+            )
         else { return compact }
         return ByteSlice(parsed.text)
     }

@@ -40,7 +40,9 @@ final class JobSessions: @unchecked Sendable {
 
         init(topicID: KafkaUUID, on connection: any BrokerConnection, for call: ProxyCall) {
             (member, group, owner) = (call.node.randomID(), call.path.group, call.caller.principal)
-            (self.topicID, self.connection, lockedJobs) = (topicID, connection, call.node.metrics.lockedJobs)
+            (self.topicID, self.connection, lockedJobs) = (
+                topicID, connection, call.node.metrics.lockedJobs
+            )
         }
     }
 
@@ -52,14 +54,24 @@ final class JobSessions: @unchecked Sendable {
         var acquired: ArraySlice<ShareFetchResponse.AcquiredRecords> = []
         var receipts: [Receipt] = []
 
-        mutating func open(_ record: Record, of partition: TopicPartition, in output: inout [UInt8]) -> Bool {
+        mutating func open(
+            _ record: Record,
+            of partition: TopicPartition,
+            in output: inout [UInt8]
+        ) -> Bool {
             let offset = record.offset.rawValue
             acquired = acquired.drop { $0.lastOffset < offset }
             guard let range = acquired.first, range.firstOffset <= offset else { return false }
-            let receipt = Receipt(leader: leader, member: member, partition: partition.partition, offset: offset)
+            let receipt = Receipt(
+                leader: leader,
+                member: member,
+                partition: partition.partition,
+                offset: offset
+            )
             receipts.append(receipt)
             output += "\(output.isEmpty ? "" : ","){\"receipt\":\"\(receipt.text)\",".utf8
-            output += "\"delivery_count\":\(range.deliveryCount),\"lock_ms\":\(lockMilliseconds),".utf8
+            output +=
+                "\"delivery_count\":\(range.deliveryCount),\"lock_ms\":\(lockMilliseconds),".utf8
             return true
         }
     }
@@ -75,7 +87,9 @@ final class JobSessions: @unchecked Sendable {
     private var sessions: [KafkaUUID: Session] = [:]
 
     func closeAll() {
-        for member in sessions.keys.sorted(by: { ($0.high, $0.low) < ($1.high, $1.low) }) { close(member) }
+        for member in sessions.keys.sorted(by: { ($0.high, $0.low) < ($1.high, $1.low) }) {
+            close(member)
+        }
     }
 
     private func close(_ member: KafkaUUID) {
@@ -90,7 +104,8 @@ final class JobSessions: @unchecked Sendable {
         guard let last = session.locks.values.max() else { return close(session.member) }
         session.timer?.cancel()
         // The margin lets the locks expire first, since only that makes their jobs back off.
-        session.timer = loop.schedule(after: max(0, last - loop.clock.monotonic) + .seconds(2)) { [weak self, member = session.member] in
+        session.timer = loop.schedule(after: max(0, last - loop.clock.monotonic) + .seconds(2)) {
+            [weak self, member = session.member] in
             self?.close(member)
         }
     }
@@ -106,7 +121,10 @@ final class JobSessions: @unchecked Sendable {
             guard !isStarted, jobs.isEmpty, !call.departure.isCancelled else { return jobs }
             // Until the group has started, an empty response would invite records that it then skips.
             guard call.now < deadline else {
-                throw ProxyError(.unavailable, "the group has not started in all partitions; see the cluster's health, and retry")
+                throw ProxyError(
+                    .unavailable,
+                    "the group has not started in all partitions; see the cluster's health, and retry"
+                )
             }
             if !hasAskedToStart { try await start(in: request.topic, for: call) }
             hasAskedToStart = true
@@ -116,17 +134,30 @@ final class JobSessions: @unchecked Sendable {
 
     private func start(in topic: String, for call: ProxyCall) async throws {
         var request = ShareGroupHeartbeatRequest()
-        (request.groupId, request.memberId, request.subscribedTopicNames) = (call.path.group, "http", [topic])
+        (request.groupId, request.memberId, request.subscribedTopicNames) = (
+            call.path.group, "http", [topic]
+        )
         request.unknownTaggedFields = [TaggedField(tag: PrivateTag.startOnly, data: ByteSlice())]
-        let response = try await call.client.send(request, to: .group(request.groupId)) { [$0.errorCode] }
-        try ClientError.check(response.errorCode, "group \(request.groupId)", message: response.errorMessage)
+        let response = try await call.client.send(request, to: .group(request.groupId)) {
+            [$0.errorCode]
+        }
+        try ClientError.check(
+            response.errorCode,
+            "group \(request.groupId)",
+            message: response.errorMessage
+        )
     }
 
-    private func acquireOnce(_ request: JobRequest, for call: ProxyCall) async throws -> (jobs: String, isStarted: Bool) {
+    private func acquireOnce(
+        _ request: JobRequest,
+        for call: ProxyCall
+    ) async throws -> (jobs: String, isStarted: Bool) {
         let nodeID = call.node.cluster.nodeID
         let topic = try await call.topic(request.topic, for: .read)
         let led = call.node.rotated(topic.allPartitions.filter { call.leader(of: $0) == nodeID })
-        guard !led.isEmpty else { throw ClientError.refused(.notLeaderOrFollower, "topic \(topic.name)") }
+        guard !led.isEmpty else {
+            throw ClientError.refused(.notLeaderOrFollower, "topic \(topic.name)")
+        }
         // Kafka's share consumers draw on the same limit.
         let limit = max(1, call.node.maxShareSessions / 2)
         guard sessions.count < limit else {
@@ -144,29 +175,59 @@ final class JobSessions: @unchecked Sendable {
         let connection = try await call.node.clients.connect(to: nodeID, for: call.caller)
         let session = Session(topicID: topic.id, on: connection, for: call)
         sessions[session.member] = session
-        let watch = call.departure.onCancel { [weak self, member = session.member] in self?.close(member) }
+        let watch = call.departure.onCancel { [weak self, member = session.member] in
+            self?.close(member)
+        }
         defer {
             if session.locks.isEmpty { call.departure.forget(watch) }
             scheduleEnd(of: session, on: call.loop)
         }
-        let response = try await connection.call(Self.fetch(request, from: led, in: session), version: 2)
-        try ClientError.check(response.errorCode, "group \(session.group)", message: response.errorMessage)
+        let response = try await connection.call(
+            Self.fetch(request, from: led, in: session),
+            version: 2
+        )
+        try ClientError.check(
+            response.errorCode,
+            "group \(session.group)",
+            message: response.errorMessage
+        )
         let expiry = call.now + .milliseconds(Int64(response.acquisitionLockTimeoutMs))
         let results = response.responses.flatMap(\.partitions)
-        let renderer = RecordRenderer(request.format, maxBytes: Self.responseBytes, .locked, for: call)
-        var frame = JobFrame(leader: nodeID, member: session.member, lockMilliseconds: response.acquisitionLockTimeoutMs)
+        let renderer = RecordRenderer(
+            request.format,
+            maxBytes: Self.responseBytes,
+            .locked,
+            for: call
+        )
+        var frame = JobFrame(
+            leader: nodeID,
+            member: session.member,
+            lockMilliseconds: response.acquisitionLockTimeoutMs
+        )
         for result in results where !result.acquiredRecords.isEmpty {
             let partition = TopicPartition(topic: topic.name, partition: result.partitionIndex)
             frame.acquired = result.acquiredRecords.sorted { $0.firstOffset < $1.firstOffset }[...]
-            _ = try await renderer.append(FetchedRecords(result.records, of: partition, in: 0..<Int64.max), of: partition, in: &frame)
+            _ = try await renderer.append(
+                FetchedRecords(result.records, of: partition, in: 0..<Int64.max),
+                of: partition,
+                in: &frame
+            )
         }
-        guard connection.isOpen else { throw ProxyError(.unavailable, "the request has ended; retry") }
+        guard connection.isOpen else {
+            throw ProxyError(.unavailable, "the request has ended; retry")
+        }
         session.locks = Dictionary(frame.receipts.map { ($0, expiry) }) { first, _ in first }
         call.node.metrics.delivered.increment(by: renderer.count)
         let unstarted = ErrorCode.unknownTopicOrPartition.rawValue
         let isStarted = !results.contains { $0.errorCode == unstarted }
-        if renderer.count == 0, let failed = results.first(where: { $0.errorCode != 0 && $0.errorCode != unstarted }) {
-            throw ClientError.errorCode(failed.errorCode, "partition \(topic.name)-\(failed.partitionIndex)", message: failed.errorMessage)
+        if renderer.count == 0,
+            let failed = results.first(where: { $0.errorCode != 0 && $0.errorCode != unstarted })
+        {
+            throw ClientError.errorCode(
+                failed.errorCode,
+                "partition \(topic.name)-\(failed.partitionIndex)",
+                message: failed.errorMessage
+            )
         }
         if renderer.count > 0, !isStarted {
             Task(executorPreference: call.loop) { try? await self.start(in: topic.name, for: call) }
@@ -174,7 +235,11 @@ final class JobSessions: @unchecked Sendable {
         return (renderer.text, isStarted)
     }
 
-    private static func fetch(_ request: JobRequest, from partitions: [TopicPartition], in session: Session) -> ShareFetchRequest {
+    private static func fetch(
+        _ request: JobRequest,
+        from partitions: [TopicPartition],
+        in session: Session
+    ) -> ShareFetchRequest {
         var topic = ShareFetchRequest.FetchTopic()
         topic.topicId = session.topicID
         topic.partitions = partitions.map {
@@ -183,17 +248,27 @@ final class JobSessions: @unchecked Sendable {
             return partition
         }
         var fetch = ShareFetchRequest()
-        (fetch.groupId, fetch.memberId, fetch.topics) = (session.group, "\(session.member)", [topic])
-        (fetch.minBytes, fetch.maxBytes, fetch.maxWaitMs) = (1, fetchBytes, Int32(request.wait / .milliseconds(1)))
+        (fetch.groupId, fetch.memberId, fetch.topics) = (
+            session.group, "\(session.member)", [topic]
+        )
+        (fetch.minBytes, fetch.maxBytes, fetch.maxWaitMs) = (
+            1, fetchBytes, Int32(request.wait / .milliseconds(1))
+        )
         // Mode 1 acquires no more than that, also within a batch.
-        (fetch.maxRecords, fetch.batchSize, fetch.shareAcquireMode) = (Int32(request.maxRecords), Int32(request.maxRecords), 1)
+        (fetch.maxRecords, fetch.batchSize, fetch.shareAcquireMode) = (
+            Int32(request.maxRecords), Int32(request.maxRecords), 1
+        )
         return fetch
     }
 
     // MARK: Settling
 
     /// Returns once the outcomes are committed, with the receipts for which that has failed.
-    func settle(_ receipts: [Receipt], as outcome: JobOutcome, for call: ProxyCall) async -> [Failure] {
+    func settle(
+        _ receipts: [Receipt],
+        as outcome: JobOutcome,
+        for call: ProxyCall
+    ) async -> [Failure] {
         await call.loop.mapInTasks(receipts.grouped(by: \.member)) { receipts in
             guard let session = self.sessions[receipts[0].member], session.group == call.path.group,
                 session.owner == call.caller.principal
@@ -204,7 +279,12 @@ final class JobSessions: @unchecked Sendable {
         }.flatMap(\.self)
     }
 
-    private func settle(_ receipts: [Receipt], as outcome: JobOutcome, in session: Session, for call: ProxyCall) async -> [Failure] {
+    private func settle(
+        _ receipts: [Receipt],
+        as outcome: JobOutcome,
+        in session: Session,
+        for call: ProxyCall
+    ) async -> [Failure] {
         // The leader refuses all of a partition's jobs for one that is not locked.
         let held = receipts.filter { session.locks[$0] ?? .min > call.now }
         var errors: [Int32: ProxyError?] = [:]
@@ -212,13 +292,28 @@ final class JobSessions: @unchecked Sendable {
         do throws(ClientError) {
             if !held.isEmpty {
                 let request = Self.acknowledgement(of: held, as: outcome, in: session)
-                let response = try await call.client.call(request, version: 2, at: call.node.cluster.nodeID)
-                try ClientError.check(response.errorCode, "group \(session.group)", message: response.errorMessage)
+                let response = try await call.client.call(
+                    request,
+                    version: 2,
+                    at: call.node.cluster.nodeID
+                )
+                try ClientError.check(
+                    response.errorCode,
+                    "group \(session.group)",
+                    message: response.errorMessage
+                )
                 session.epoch += 1
-                if outcome == .renew { expiry = call.now + .milliseconds(Int64(response.acquisitionLockTimeoutMs)) }
+                if outcome == .renew {
+                    expiry = call.now + .milliseconds(Int64(response.acquisitionLockTimeoutMs))
+                }
                 for result in response.responses.flatMap(\.partitions) {
-                    let error = ClientError.errorCode(result.errorCode, "partition \(result.partitionIndex)", message: result.errorMessage)
-                    errors[result.partitionIndex] = result.errorCode == 0 ? .some(nil) : Self.failure(error)
+                    let error = ClientError.errorCode(
+                        result.errorCode,
+                        "partition \(result.partitionIndex)",
+                        message: result.errorMessage
+                    )
+                    errors[result.partitionIndex] =
+                        result.errorCode == 0 ? .some(nil) : Self.failure(error)
                 }
             }
         } catch {
@@ -227,7 +322,9 @@ final class JobSessions: @unchecked Sendable {
         let sent = Set(held)
         var (locks, failures) = (session.locks, [Failure]())
         for receipt in receipts {
-            if let error = sent.contains(receipt) ? errors[receipt.partition] ?? Self.lockEnded : Self.lockEnded {
+            if let error = sent.contains(receipt)
+                ? errors[receipt.partition] ?? Self.lockEnded : Self.lockEnded
+            {
                 failures.append((receipt, error))
             } else {
                 locks[receipt] = expiry
@@ -241,16 +338,24 @@ final class JobSessions: @unchecked Sendable {
 
     private static func failure(_ error: ClientError) -> ProxyError {
         switch error {
-        case .errorCode(ErrorCode.invalidRecordState.rawValue, _, ShareError.notAcquired.message): lockEnded
+        case .errorCode(ErrorCode.invalidRecordState.rawValue, _, ShareError.notAcquired.message):
+            lockEnded
         case .errorCode(ErrorCode.invalidRecordState.rawValue, _, let reason):
             ProxyError(.illegalState, "the lock holds, but is not renewed: \(reason ?? "")")
-        case _ where [.shareSessionNotFound, .notLeaderOrFollower, .unknownTopicId, .unknownTopicOrPartition].contains(error.code):
+        case _
+        where [
+            .shareSessionNotFound, .notLeaderOrFollower, .unknownTopicId, .unknownTopicOrPartition,
+        ].contains(error.code):
             lockEnded
         default: ProxyError(error)
         }
     }
 
-    private static func acknowledgement(of receipts: [Receipt], as outcome: JobOutcome, in session: Session) -> ShareAcknowledgeRequest {
+    private static func acknowledgement(
+        of receipts: [Receipt],
+        as outcome: JobOutcome,
+        in session: Session
+    ) -> ShareAcknowledgeRequest {
         var topic = ShareAcknowledgeRequest.AcknowledgeTopic()
         topic.topicId = session.topicID
         topic.partitions = receipts.grouped(by: \.partition).map { receipts in
@@ -258,13 +363,17 @@ final class JobSessions: @unchecked Sendable {
             partition.partitionIndex = receipts[0].partition
             partition.acknowledgementBatches = receipts.map(\.offset).sorted().map {
                 var batch = ShareAcknowledgeRequest.AcknowledgementBatch()
-                (batch.firstOffset, batch.lastOffset, batch.acknowledgeTypes) = ($0, $0, [outcome.type])
+                (batch.firstOffset, batch.lastOffset, batch.acknowledgeTypes) = (
+                    $0, $0, [outcome.type]
+                )
                 return batch
             }
             return partition
         }
         var request = ShareAcknowledgeRequest()
-        (request.groupId, request.memberId, request.topics) = (session.group, "\(session.member)", [topic])
+        (request.groupId, request.memberId, request.topics) = (
+            session.group, "\(session.member)", [topic]
+        )
         (request.shareSessionEpoch, request.isRenewAck) = (session.epoch, outcome == .renew)
         return request
     }

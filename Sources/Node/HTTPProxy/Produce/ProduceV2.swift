@@ -3,7 +3,9 @@ import Bytes
 import ClusterMetadata
 import KafkaClient
 import KafkaProtocol
+import NodeCore
 import Platform
+import RecordMessages
 import SchemaRegistry
 import Schemas
 import Security
@@ -122,7 +124,9 @@ struct ProduceV2: Sendable {
                 try await call.work { [produce] in try produce.encode(keys, values) }
             }
         if partition != nil {
-            for index in messages.indices where messages[index].partition == nil { messages[index].partition = partition }
+            for index in messages.indices where messages[index].partition == nil {
+                messages[index].partition = partition
+            }
         }
         var outcome = try await writer.write(messages, to: topic, for: call)
         let ids = (key: keys.schema?.id, value: values.schema?.id)

@@ -4,7 +4,9 @@ import ClusterMetadata
 import KafkaClient
 import KafkaWire
 import NodeClient
+import NodeCore
 import Platform
+import RecordMessages
 import Registry
 import SchemaRegistry
 import Schemas

@@ -98,7 +98,11 @@ final class RecordWriter {
         }
         let producer =
             if let idle = pool.take() { idle } else {
-                try await TopicProducer(topic: topic.name, codec: .none, in: call.client(for: .produce))
+                try await TopicProducer(
+                    topic: topic.name,
+                    codec: .none,
+                    in: call.client(for: .produce)
+                )
             }
         var outcome = Outcome(places: messages.map { ($0.partition ?? 0, nil) })
         do {
@@ -110,7 +114,9 @@ final class RecordWriter {
         }
         Self.place(producer.written, in: &outcome)
         outcome.appendTime = producer.appendTime
-        call.node.metrics.written.increment(by: producer.written.reduce(0) { $0 + ($1.refusal == nil ? $1.count : 0) })
+        call.node.metrics.written.increment(
+            by: producer.written.reduce(0) { $0 + ($1.refusal == nil ? $1.count : 0) }
+        )
         return outcome
     }
 
@@ -122,7 +128,8 @@ final class RecordWriter {
             let partition = outcome.places[index].partition
             guard let (batches, used) = left[partition], let batch = batches.first else { continue }
             // Kafka's producers also report -1 for a committed record whose offset they do not know.
-            outcome.places[index].offset = batch.refusal != nil ? nil : batch.baseOffset.map { $0 + Int64(used) } ?? -1
+            outcome.places[index].offset =
+                batch.refusal != nil ? nil : batch.baseOffset.map { $0 + Int64(used) } ?? -1
             left[partition] =
                 used + 1 < batch.count ? (batches, used + 1) : (batches.dropFirst(), 0)
         }

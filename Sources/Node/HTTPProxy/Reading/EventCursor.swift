@@ -16,7 +16,10 @@ struct EventCursor: RecordRenderer.Frame {
 
     init(_ topic: MetadataImage.Topic) throws(ProxyError) {
         guard topic.partitions.count <= Self.maxPartitions else {
-            throw ProxyError(.badRequest, "events are for topics of up to \(Self.maxPartitions) partitions; use a consumer")
+            throw ProxyError(
+                .badRequest,
+                "events are for topics of up to \(Self.maxPartitions) partitions; use a consumer"
+            )
         }
         self.init(topic: topic.name, id: topic.id, partitions: topic.partitions.count)
     }
@@ -28,15 +31,30 @@ struct EventCursor: RecordRenderer.Frame {
     var id: String { offsets.reduce(into: "\(topicID)") { $0 += "." + String($1, radix: 36) } }
 
     var positions: [TopicPartition: Int64] {
-        Dictionary(uniqueKeysWithValues: offsets.enumerated().map { (TopicPartition(topic: topic, partition: Int32($0)), $1) })
+        Dictionary(
+            uniqueKeysWithValues: offsets.enumerated().map {
+                (TopicPartition(topic: topic, partition: Int32($0)), $1)
+            }
+        )
     }
 
     /// False if the id is of another topic; partitions that were added since are read from their start.
     mutating func resume(at id: String) throws(ProxyError) -> Bool {
-        let words = id.split(separator: ".", maxSplits: Self.maxPartitions, omittingEmptySubsequences: false)
-        let known = words.dropFirst().compactMap { Int64($0, radix: 36) }.filter { (0..<Int64.max).contains($0) }
-        guard let other = KafkaUUID(String(words[0])), known.count == words.count - 1, !known.isEmpty else {
-            throw ProxyError(.badRequest, "from must be earliest or latest, or the id of an event, as Last-Event-ID must")
+        let words = id.split(
+            separator: ".",
+            maxSplits: Self.maxPartitions,
+            omittingEmptySubsequences: false
+        )
+        let known = words.dropFirst().compactMap { Int64($0, radix: 36) }.filter {
+            (0..<Int64.max).contains($0)
+        }
+        guard let other = KafkaUUID(String(words[0])), known.count == words.count - 1,
+            !known.isEmpty
+        else {
+            throw ProxyError(
+                .badRequest,
+                "from must be earliest or latest, or the id of an event, as Last-Event-ID must"
+            )
         }
         guard other == topicID else { return false }
         // Another node may know of added partitions first.
@@ -49,9 +67,15 @@ struct EventCursor: RecordRenderer.Frame {
     }
 
     /// An event that is no record.
-    func event(_ name: String, _ data: JSONValue) -> String { "event: \(name)\nid: \(id)\ndata: \(data.text)\n\n" }
+    func event(_ name: String, _ data: JSONValue) -> String {
+        "event: \(name)\nid: \(id)\ndata: \(data.text)\n\n"
+    }
 
-    mutating func open(_ record: Record, of partition: TopicPartition, in output: inout [UInt8]) -> Bool {
+    mutating func open(
+        _ record: Record,
+        of partition: TopicPartition,
+        in output: inout [UInt8]
+    ) -> Bool {
         offsets[Int(partition.partition)] = record.offset.rawValue + 1
         output += "id: \(id)\ndata: {".utf8
         return true

@@ -39,32 +39,48 @@ struct PartitionReader {
     private(set) var positions: [TopicPartition: Int64]
     private let fetchBytes: Int
 
-    init(_ format: RecordFormat, from positions: [TopicPartition: Int64], maxBytes: Int64?, for call: ProxyCall) {
+    init(
+        _ format: RecordFormat,
+        from positions: [TopicPartition: Int64],
+        maxBytes: Int64?,
+        for call: ProxyCall
+    ) {
         let bytes = Int(min(maxBytes ?? Int64(Self.defaultBytes), Int64(ProxyLimits.bodyBytes)))
         (self.call, self.positions, fetchBytes) = (call, positions, max(bytes, 16 << 10))
         renderer = RecordRenderer(format, maxBytes: bytes, for: call)
     }
 
     /// Returns once there are records or a position is out of range, or after `wait`.
-    mutating func read(within wait: Int64, in frame: inout some RecordRenderer.Frame) async throws -> Outcome {
+    mutating func read(
+        within wait: Int64,
+        in frame: inout some RecordRenderer.Frame
+    ) async throws -> Outcome {
         let deadline = call.now + wait
         var patience: Int64 = 0
         while true {
             let (before, began) = (positions, call.now)
             var outcome = Outcome()
-            for fetched in await fetch(waiting: patience) { try await take(fetched, &outcome, &frame) }
+            for fetched in await fetch(waiting: patience) {
+                try await take(fetched, &outcome, &frame)
+            }
             call.node.metrics.delivered.increment(by: renderer.count)
             let isSkipping = positions != before && call.now < deadline + Self.longestSkip
             guard renderer.count == 0, outcome.outOfRange.isEmpty, !call.departure.isCancelled,
                 isSkipping || call.now < deadline
             else { return outcome }
             // A leader responds early to a client that is over its quota, and during an election.
-            if !isSkipping, patience > 0, call.now - began < RetryWindow.backoff { await call.pause() }
+            if !isSkipping, patience > 0, call.now - began < RetryWindow.backoff {
+                await call.pause()
+            }
             patience = isSkipping ? 0 : max(0, deadline - call.now)
         }
     }
 
-    private mutating func take(_ fetched: Fetched, _ outcome: inout Outcome, _ frame: inout some RecordRenderer.Frame) async throws {
+    private mutating func take(
+        _ fetched: Fetched,
+        _ outcome: inout Outcome,
+        _ frame: inout some RecordRenderer.Frame
+    ) async throws {
         func note(_ error: any Error) throws {
             outcome.failure = ProxyError(error)
             // Records that are rendered are delivered, and the next request meets the error first.
@@ -93,13 +109,21 @@ struct PartitionReader {
 
     /// The responses of all leaders without a wait, and otherwise the first.
     private func fetch(waiting patience: Int64) async -> [Fetched] {
-        let byLeader = Dictionary(grouping: call.node.rotated(positions.keys.sorted())) { call.leader(of: $0).flatMap { call.node.cluster.isLive($0) ? $0 : nil } }
-        let leaderless = (byLeader[nil] ?? []).prefix(1).map { Fetched.failure(.refused(.leaderNotAvailable, "partition \($0)")) }
+        let byLeader = Dictionary(grouping: call.node.rotated(positions.keys.sorted())) {
+            call.leader(of: $0).flatMap { call.node.cluster.isLive($0) ? $0 : nil }
+        }
+        let leaderless = (byLeader[nil] ?? []).prefix(1).map {
+            Fetched.failure(.refused(.leaderNotAvailable, "partition \($0)"))
+        }
         let leaders = call.node.rotated(byLeader.keys.compactMap(\.self).sorted())
         let wait = leaderless.isEmpty ? patience : min(patience, .milliseconds(250))
-        let requests = leaders.map { ($0, request(byLeader[$0] ?? [], bytes: fetchBytes / leaders.count, wait: wait)) }
+        let requests = leaders.map {
+            ($0, request(byLeader[$0] ?? [], bytes: fetchBytes / leaders.count, wait: wait))
+        }
         guard wait > 0, leaders.count > 1 else {
-            let all = await call.loop.mapInTasks(requests) { [call] in await Self.send($0.1, to: $0.0, call, unless: call.departure) }
+            let all = await call.loop.mapInTasks(requests) { [call] in
+                await Self.send($0.1, to: $0.0, call, unless: call.departure)
+            }
             return all + leaderless
         }
         let (race, done, end) = (Race(), Signal(), call.now + wait)
@@ -110,7 +134,8 @@ struct PartitionReader {
             Task(executorPreference: call.loop) { [call] in
                 let fetched = await Self.send(request, to: leader, call, unless: race.over)
                 // A leader that fails at once must not keep the others from responding.
-                let hasRecords = (try? fetched.get())?.contains { $0.1.records?.isEmpty == false } ?? false
+                let hasRecords =
+                    (try? fetched.get())?.contains { $0.1.records?.isEmpty == false } ?? false
                 if !hasRecords, !race.over.isCancelled, call.now < end { await call.pause() }
                 if !race.over.isCancelled { race.winner = fetched }
                 race.over.cancel()
@@ -120,15 +145,28 @@ struct PartitionReader {
         return (race.winner.map { [$0] } ?? []) + leaderless
     }
 
-    private static func send(_ request: FetchRequest, to leader: NodeID, _ call: ProxyCall, unless cancellation: Cancellation) async -> Fetched {
+    private static func send(
+        _ request: FetchRequest,
+        to leader: NodeID,
+        _ call: ProxyCall,
+        unless cancellation: Cancellation
+    ) async -> Fetched {
         do throws(ClientError) {
             let timeout = Int64.milliseconds(Int64(request.maxWaitMs)) + .seconds(10)
             // Later versions name topics by id.
-            let response = try await call.client(for: .fetch).call(request, version: 12, at: leader, timeout: timeout, unless: cancellation)
+            let response = try await call.client(for: .fetch).call(
+                request,
+                version: 12,
+                at: leader,
+                timeout: timeout,
+                unless: cancellation
+            )
             try ClientError.check(response.errorCode, "Fetch")
             return .success(
                 response.responses.flatMap { topic in
-                    topic.partitions.map { (TopicPartition(topic: topic.topic, partition: $0.partitionIndex), $0) }
+                    topic.partitions.map {
+                        (TopicPartition(topic: topic.topic, partition: $0.partitionIndex), $0)
+                    }
                 }
             )
         } catch {
@@ -137,7 +175,10 @@ struct PartitionReader {
     }
 
     private func request(_ partitions: [TopicPartition], bytes: Int, wait: Int64) -> FetchRequest {
-        var request = FetchRequest(partitions.map { ($0, positions[$0] ?? 0) }, partitionBytes: Int32(bytes))
+        var request = FetchRequest(
+            partitions.map { ($0, positions[$0] ?? 0) },
+            partitionBytes: Int32(bytes)
+        )
         (request.minBytes, request.maxBytes, request.isolationLevel) = (1, Int32(bytes), 1)
         request.maxWaitMs = Int32((wait + .milliseconds(1) - 1) / .milliseconds(1))
         return request

@@ -260,8 +260,11 @@ struct ConsoleContext: Sendable {
             ? .seconds(12)
             : ForwardedRequest.writes.contains(api) ? Self.changeCallTimeout : Self.callTimeout
         let result = await Task(executorPreference: cluster.loop) {
-            try await sources.clients.client(for: NodeCaller(caller.identity, at: .console), .init(of: api))
-                .call(request, version: version, at: node, timeout: timeout, decoder: worker)
+            try await sources.clients.client(
+                for: NodeCaller(caller.identity, at: .console),
+                .init(of: api)
+            )
+            .call(request, version: version, at: node, timeout: timeout, decoder: worker)
         }.result
         return try result.mapError { ConsoleError($0 as? ClientError, of: api, at: node) }.get()
     }

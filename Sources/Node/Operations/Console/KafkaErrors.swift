@@ -44,7 +44,10 @@ extension ConsoleError {
         case .unsupported(let reason): self.init(400, reason)
         case .errorCode: self.init(429, "your quota on node \(node) is used up; retry later")
         default:
-            self.init(503, "node \(node) sent no usable response to \(api); retry, or use its console")
+            self.init(
+                503,
+                "node \(node) sent no usable response to \(api); retry, or use its console"
+            )
         }
     }
 

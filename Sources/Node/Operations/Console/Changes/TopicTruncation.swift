@@ -76,7 +76,8 @@ struct TopicTruncation: ConsoleChange {
     }
 
     /// Why DeleteRecords would be refused; it has neither a dry run nor error messages.
-    private static func refusal(of topic: MetadataImage.Topic, _ client: ConsoleContext) -> String? {
+    private static func refusal(of topic: MetadataImage.Topic, _ client: ConsoleContext) -> String?
+    {
         if topic.isInternal || topic.holdsSchemas {
             return "\(topic.name) holds the cluster's own state, so its records cannot be deleted"
         }
