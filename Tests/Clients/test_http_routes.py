@@ -362,7 +362,7 @@ def test_a_body_needs_a_format_and_is_refused_by_its_length_alone(port, kafka, t
     for kind in "application/json", V2, "application/x-www-form-urlencoded":
         body, headers = {"records": [{"value": "AA=="}]}, {"Content-Type": kind}
         assert port.request("POST", f"/topics/{topic}", body, headers).code == 415
-    status, text = response_of(port.connect("POST", f"/topics/{topic}", (8 << 20) + 1))
+    status, text = response_of(port.connect("POST", f"/topics/{topic}", (16 << 20) + 1))
     assert (status, json.loads(text)["error_code"]) == (413, 413)
     assert port.produce_v3(topic, value={"type": "JSON", "date": 1}).code == 42206
     assert port.end(topic) == 0

@@ -29,7 +29,10 @@ package protocol HTTPExchange: Sendable {
 
 /// The limits of the HTTP port that its server and its backend share.
 package enum ProxyLimits {
-    package static let bodyBytes = 8 << 20
+    /// Holds a full chunk of Fluent Bit, whose JSON repeats its key and its tag in each record.
+    package static let bodyBytes = 16 << 20
+    /// For the records of a response, and for one that a schema decodes.
+    package static let responseBytes = 8 << 20
     /// The longest that a request may ask to wait for records or jobs.
     package static let waitMilliseconds = 30_000
     /// The server's own 503 follows later than any response of the backend.

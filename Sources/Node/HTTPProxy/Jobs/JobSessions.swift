@@ -81,7 +81,7 @@ final class JobSessions: @unchecked Sendable {
         "the lock has ended: an earlier request has settled the job, or it is delivered again; settle jobs within lock_ms, or renew them"
     )
     private static let fetchBytes: Int32 = 1 << 20
-    private static let responseBytes = 4 * ProxyLimits.bodyBytes
+    private static let responseBytes = 4 * ProxyLimits.responseBytes
     private static let startTimeout = Int64.seconds(10)
 
     private var sessions: [KafkaUUID: Session] = [:]

@@ -45,7 +45,7 @@ struct PartitionReader {
         maxBytes: Int64?,
         for call: ProxyCall
     ) {
-        let bytes = Int(min(maxBytes ?? Int64(Self.defaultBytes), Int64(ProxyLimits.bodyBytes)))
+        let bytes = Int(min(maxBytes ?? Int64(Self.defaultBytes), Int64(ProxyLimits.responseBytes)))
         (self.call, self.positions, fetchBytes) = (call, positions, max(bytes, 16 << 10))
         renderer = RecordRenderer(format, maxBytes: bytes, for: call)
     }
