@@ -11,6 +11,7 @@ import ShareDelivery
 @testable import Broker
 @testable import ClientWorkarounds
 @testable import Links
+@testable import NodeClient
 @testable import NodeCore
 @testable import Operations
 

@@ -6,6 +6,7 @@ import TestSupport
 import Testing
 
 @testable import ClientWorkarounds
+@testable import NodeClient
 @testable import NodeCore
 @testable import Operations
 

@@ -7,6 +7,7 @@ import Security
 import TestSupport
 import Testing
 
+@testable import NodeClient
 @testable import Operations
 
 struct RecordScanTests {
