@@ -7,7 +7,7 @@ import SchemaRegistry
 
 /// A refusal or a failure, in the form of Confluent's proxy.
 struct ProxyError: Error, Equatable {
-    /// The HTTP status, or the status and two digits that tell its causes apart.
+    /// The HTTP status, or the status and two digits that distinguish its causes.
     enum Code: Int {
         case badRequest = 400, noRoute = 404, badMethod = 405, tooLarge = 413
         case unsupportedType = 415, overQuota = 429

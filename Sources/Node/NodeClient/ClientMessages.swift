@@ -55,14 +55,14 @@ struct RemoteRequest: Sendable, Equatable, BinaryCodable {
     let connection: UInt64
     let caller: NodeCaller
     /// How long the request may wait for its quota, in nanoseconds.
-    let patience: Int64
+    let quotaTimeout: Int64
     let frame: ByteSlice
 
     static let layout = Layout(
         Self.init,
         fields: Field(\Self.connection),
         Field(\Self.caller),
-        Field(\Self.patience),
+        Field(\Self.quotaTimeout),
         Field(\Self.frame, as: .rest)
     )
 }

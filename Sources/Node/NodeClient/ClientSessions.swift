@@ -68,9 +68,9 @@ final class ClientSessions: LongCallHandler, NodeCallHandler, @unchecked Sendabl
     func serve(
         _ frame: ByteSlice,
         in session: InternalSession,
-        patience: Int64
+        quotaTimeout: Int64
     ) async -> SessionOutcome {
-        guard let outcome = await session.serve(frame, patience: patience) else {
+        guard let outcome = await session.serve(frame, quotaTimeout: quotaTimeout) else {
             return .overQuota
         }
         guard case .response(let rope) = outcome else { return .closed }
@@ -93,8 +93,10 @@ final class ClientSessions: LongCallHandler, NodeCallHandler, @unchecked Sendabl
             remote.remove(key)
             session.client.end()
         }
-        let patience = min(max(0, request.patience), .seconds(60))
-        return ByteRope(await serve(request.frame, in: session, patience: patience).encoded())
+        let quotaTimeout = min(max(0, request.quotaTimeout), .seconds(60))
+        return ByteRope(
+            await serve(request.frame, in: session, quotaTimeout: quotaTimeout).encoded()
+        )
     }
 
     private func respond(to request: ForwardedRequest) async -> ByteSlice {
@@ -112,7 +114,7 @@ final class ClientSessions: LongCallHandler, NodeCallHandler, @unchecked Sendabl
         }
         let session = open(for: caller)
         defer { session.client.end() }
-        guard case .response(let bytes) = await serve(request.frame, in: session, patience: 0),
+        guard case .response(let bytes) = await serve(request.frame, in: session, quotaTimeout: 0),
             bytes.count <= PeerCalls.Limits().maxPayloadBytes
         else { return ByteSlice() }
         return bytes

@@ -91,17 +91,17 @@ final class NodeConnection: BrokerConnection {
         _ frame: ByteSlice,
         timeout: Int64
     ) async throws(LongCalls.Failure) -> SessionOutcome {
-        let patience = timeout / 4
+        let quotaTimeout = timeout / 4
         switch route {
         case .local(let session):
-            return await clients.sessions.serve(frame, in: session, patience: patience)
+            return await clients.sessions.serve(frame, in: session, quotaTimeout: quotaTimeout)
         case .remote(let node, _) where !clients.reachesAllNodes:
             return try await forward(frame, to: node, timeout: timeout)
         case .remote(let node, let id):
             let request = RemoteRequest(
                 connection: id,
                 caller: caller,
-                patience: patience,
+                quotaTimeout: quotaTimeout,
                 frame: frame
             )
             let payload = ByteRope(request.encoded())

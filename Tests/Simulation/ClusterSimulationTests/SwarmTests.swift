@@ -60,6 +60,36 @@ struct SwarmTests {
         expectNil(ledger.firstMissing(in: [:], at: 0) ?? ledger.firstUndelivered(at: 0))
     }
 
+    @Test func `an accepted job returns neither to a later request nor for a second acceptance`() {
+        var accepted = AcceptedJobs()
+        let job = AcceptedJobs.Job(id: 3, offset: 7)
+        for time: Int64 in [5, 9] {
+            expectNil(accepted.confirm(job, by: "a", askedAt: 1, at: time))
+        }
+        expectNil(accepted.flaw(ofDelivering: job, askedAt: 4))
+        expectEqual(
+            accepted.flaw(ofDelivering: job, askedAt: 5),
+            "job 3 at 7 returns after its acceptance"
+        )
+        expectEqual(
+            accepted.confirm(job, by: "b", askedAt: 4, at: 9),
+            "job 3 at 7 is accepted twice"
+        )
+    }
+
+    @Test func `a job from before the queue may have moved back is not judged`() {
+        var accepted = AcceptedJobs()
+        let job = AcceptedJobs.Job(id: 3, offset: 7)
+        expectNil(accepted.confirm(job, by: "a", askedAt: 1, at: 2))
+        accepted.suspend()
+        expectNil(accepted.confirm(job, by: "b", askedAt: 3, at: 4))
+        accepted.resume(at: 6)
+        expectNil(accepted.confirm(job, by: "c", askedAt: 5, at: 7))
+        expectNil(accepted.flaw(ofDelivering: job, askedAt: 8))
+        expectNil(accepted.confirm(job, by: "d", askedAt: 8, at: 9))
+        expectTrue(accepted.flaw(ofDelivering: job, askedAt: 10) != nil)
+    }
+
     @Test func `every topic key and group key has a simulated change, or a reason to have none`() {
         expectEqual(KeyChange.ofTopics.keys.sorted(), ConfigurationKey.all.map(\.name).sorted())
         expectEqual(

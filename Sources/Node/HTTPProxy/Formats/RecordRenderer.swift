@@ -47,7 +47,9 @@ final class RecordRenderer: @unchecked Sendable {
     private static let reservationStep = 16 << 10
     private static let limits = {
         var limits = SchemaLimits.standard
-        (limits.payloadBytes, limits.outputBytes) = (ProxyLimits.responseBytes, ProxyLimits.responseBytes)
+        (limits.payloadBytes, limits.outputBytes) = (
+            ProxyLimits.responseBytes, ProxyLimits.responseBytes
+        )
         return limits
     }()
 

@@ -319,6 +319,9 @@ final class JobSessions: @unchecked Sendable {
         } catch {
             for receipt in held { errors[receipt.partition] = Self.failure(error) }
         }
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .httpRefusalIgnored { errors = errors.mapValues { _ in nil } }
+        #endif
         let sent = Set(held)
         var (locks, failures) = (session.locks, [Failure]())
         for receipt in receipts {

@@ -161,7 +161,7 @@ final class QueueRoutes: @unchecked Sendable {
         let list = failures.map {
             JSONValue.object([("receipt", .string($0.receipt.text))] + $0.error.members)
         }
-        // A failure that a retry may mend comes first.
+        // A failure that may be transient comes first.
         guard let error = failures.map(\.error).max(by: { $0.status < $1.status }) else {
             return .json(.object(["failures": .array([])]))
         }
@@ -195,6 +195,9 @@ final class QueueRoutes: @unchecked Sendable {
                 body: body,
                 within: Self.leaderTimeout
             )
+            #if CHRONIK_PLANT
+            if PlantedMistake.inForce == .httpRefusalNotRelayed { return [] }
+            #endif
             guard response.status != 200 else { return [] }
             let json = try RequestJSON(parsing: Array(response.body.utf8))
             error = try ProxyError(described: json)

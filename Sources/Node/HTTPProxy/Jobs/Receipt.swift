@@ -36,7 +36,10 @@ enum JobOutcome: String, CaseIterable, Sendable {
 
     /// The acknowledge type of Kafka's protocol.
     var type: Int8 {
-        switch self {
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .httpReleaseAccepts, self == .release { return 1 }
+        #endif
+        return switch self {
         case .accept: 1
         case .release: 2
         case .reject: 3

@@ -112,6 +112,9 @@ final class RecordWriter {
         } catch {
             outcome.failure = ProxyError(error)
         }
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .httpFailureHidden { outcome.failure = nil }
+        #endif
         Self.place(producer.written, in: &outcome)
         outcome.appendTime = producer.appendTime
         call.node.metrics.written.increment(
@@ -130,6 +133,11 @@ final class RecordWriter {
             // Kafka's producers also report -1 for a committed record whose offset they do not know.
             outcome.places[index].offset =
                 batch.refusal != nil ? nil : batch.baseOffset.map { $0 + Int64(used) } ?? -1
+            #if CHRONIK_PLANT
+            if PlantedMistake.inForce == .httpOffsetsMisplaced {
+                outcome.places[index].offset = batch.baseOffset
+            }
+            #endif
             left[partition] =
                 used + 1 < batch.count ? (batches, used + 1) : (batches.dropFirst(), 0)
         }

@@ -56,11 +56,11 @@ struct PartitionReader {
         in frame: inout some RecordRenderer.Frame
     ) async throws -> Outcome {
         let deadline = call.now + wait
-        var patience: Int64 = 0
+        var maxWait: Int64 = 0
         while true {
             let (before, began) = (positions, call.now)
             var outcome = Outcome()
-            for fetched in await fetch(waiting: patience) {
+            for fetched in await fetch(waiting: maxWait) {
                 try await take(fetched, &outcome, &frame)
             }
             call.node.metrics.delivered.increment(by: renderer.count)
@@ -69,10 +69,10 @@ struct PartitionReader {
                 isSkipping || call.now < deadline
             else { return outcome }
             // A leader responds early to a client that is over its quota, and during an election.
-            if !isSkipping, patience > 0, call.now - began < RetryWindow.backoff {
+            if !isSkipping, maxWait > 0, call.now - began < RetryWindow.backoff {
                 await call.pause()
             }
-            patience = isSkipping ? 0 : max(0, deadline - call.now)
+            maxWait = isSkipping ? 0 : max(0, deadline - call.now)
         }
     }
 
@@ -108,7 +108,7 @@ struct PartitionReader {
     }
 
     /// The responses of all leaders without a wait, and otherwise the first.
-    private func fetch(waiting patience: Int64) async -> [Fetched] {
+    private func fetch(waiting maxWait: Int64) async -> [Fetched] {
         let byLeader = Dictionary(grouping: call.node.rotated(positions.keys.sorted())) {
             call.leader(of: $0).flatMap { call.node.cluster.isLive($0) ? $0 : nil }
         }
@@ -116,7 +116,7 @@ struct PartitionReader {
             Fetched.failure(.refused(.leaderNotAvailable, "partition \($0)"))
         }
         let leaders = call.node.rotated(byLeader.keys.compactMap(\.self).sorted())
-        let wait = leaderless.isEmpty ? patience : min(patience, .milliseconds(250))
+        let wait = leaderless.isEmpty ? maxWait : min(maxWait, .milliseconds(250))
         let requests = leaders.map {
             ($0, request(byLeader[$0] ?? [], bytes: fetchBytes / leaders.count, wait: wait))
         }

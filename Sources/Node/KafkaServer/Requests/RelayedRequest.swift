@@ -58,15 +58,15 @@ package final class InternalSession {
         self.router = router
     }
 
-    /// Returns `nil`, with nothing done, if a quota still holds the request back after `patience`.
-    package func serve(_ frame: ByteSlice, patience: Int64) async -> RequestOutcome? {
+    /// Returns `nil`, with nothing done, if a quota still holds the request back after `quotaTimeout`.
+    package func serve(_ frame: ByteSlice, quotaTimeout: Int64) async -> RequestOutcome? {
         var reader = ByteReader(frame)
         guard let api = try? reader.read(Int16.self) else { return .close("an empty request") }
         var usage: RequestUsage?
         if let quotas = router.quotas, quotas.isActive {
             let throttle = throttle ?? ConnectionThrottle(quotas, router: router, client: client)
             self.throttle = throttle
-            let deadline = throttle.now + patience
+            let deadline = throttle.now + quotaTimeout
             do {
                 try await throttle.wait(holding: frame.count) { throttle.now < deadline }
                 guard !throttle.isThrottled else { return nil }

@@ -6,6 +6,7 @@ import Broker
 import BucketReplication
 import ClusterMetadata
 import Coordinators
+import HTTPProxy
 import Links
 import LogStorage
 import Mirroring
@@ -202,6 +203,11 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
     case storeAwaited = "store-awaited"
     case appendsOvertake = "appends-overtake"
     case objectsNotSwept = "objects-not-swept"
+    case httpFailureHidden = "http-failure-hidden"
+    case httpOffsetsMisplaced = "http-offsets-misplaced"
+    case httpRefusalIgnored = "http-refusal-ignored"
+    case httpRefusalNotRelayed = "http-refusal-not-relayed"
+    case httpReleaseAccepts = "http-release-accepts"
 
     /// Whether this build can plant the bug.
     package var isAvailable: Bool {
@@ -405,6 +411,11 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
         case .storeAwaited: .storeAwaited
         case .appendsOvertake: .appendsOvertake
         case .objectsNotSwept: .objectsNotSwept
+        case .httpFailureHidden: .httpFailureHidden
+        case .httpOffsetsMisplaced: .httpOffsetsMisplaced
+        case .httpRefusalIgnored: .httpRefusalIgnored
+        case .httpRefusalNotRelayed: .httpRefusalNotRelayed
+        case .httpReleaseAccepts: .httpReleaseAccepts
         default: nil
         }
     }

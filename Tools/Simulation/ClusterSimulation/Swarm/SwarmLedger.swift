@@ -53,6 +53,12 @@ struct SwarmLedger {
 
     mutating func place(_ id: Int, at offset: Int64) { entries[id]?.offset = offset }
 
+    /// For a producer that names its topic, and learns the topic's id only afterwards.
+    mutating func place(_ id: Int, at offset: Int64, inTopic topicID: KafkaUUID) {
+        place(id, at: offset)
+        entries[id]?.topicID = topicID
+    }
+
     mutating func move(from old: KafkaUUID, to new: KafkaUUID) {
         for id in entries.filter({ $1.topicID == old }).keys { entries[id]?.topicID = new }
     }

@@ -7,7 +7,7 @@ import Simulator
 /// What a seed of the swarm simulation turns on or leaves out.
 package enum SwarmFeature: String, Sendable, CaseIterable {
     case transactions, compaction, tiering, restore, queue, link, schemas, caching, moves, purge
-    case balancer
+    case balancer, http
     case failedDisks = "failed-disks"
     case pausedMoves = "paused-moves"
     case drainedNodes = "drained-nodes"
@@ -42,7 +42,7 @@ package enum SwarmFeature: String, Sendable, CaseIterable {
     /// One in so many seeds draws it.
     fileprivate var rarity: Int {
         switch self {
-        case .deleteTopic, .deleteRecords, .shortenRetention, .tiering, .streamsProtocol: 3
+        case .deleteTopic, .deleteRecords, .shortenRetention, .tiering, .streamsProtocol, .http: 3
         case .link, .restore, .balancer, .bucketReplication: 4
         case .enableCompaction, .resetOffsets, .deleteOffsets, .deleteGroup, .moves, .optOut,
             .endTiering:
@@ -105,6 +105,7 @@ struct SwarmPlan {
     static let classicGroup = "billing"
     static let consumerGroup = "shipping"
     static let streamsGroup = "reports"
+    static let httpGroup = "portal"
     static let shareGroup = "workers"
     static let copiesLettersKey = "errors.deadletterqueue.copy.record.enable"
     static let isolationKey = "share.isolation.level"
@@ -112,6 +113,7 @@ struct SwarmPlan {
     static let sessionTimeout: Int32 = 3_000
     static let hour = Int64.seconds(3_600)
     static let day = 24 * hour
+    private static let httpSalt: UInt64 = 0x4854_5450_4854_5450
 
     let run: ClusterPlan
     let simulation: Simulation
@@ -126,7 +128,11 @@ struct SwarmPlan {
         self.run = run
         simulation = Simulation(seed: run.seed)
         var generator = simulation.makeGenerator()
-        let drawn = SwarmFeature.allCases.filter { generator.chance(1, in: $0.rarity) }
+        // A generator of its own, so that the run of a seed without HTTP does not depend on it.
+        var ofHTTP = ClusterGenerator(seed: run.seed ^ Self.httpSalt)
+        let drawn = SwarmFeature.allCases.filter {
+            $0 == .http ? ofHTTP.chance(1, in: $0.rarity) : generator.chance(1, in: $0.rarity)
+        }
         var features = Set(run.swarm?.features ?? drawn).union(run.swarm?.forced ?? [])
         let named = (run.swarm?.features ?? []) + (run.swarm?.forced ?? [])
         if !SwarmFeature.ofBalancer.isDisjoint(with: named) { features.insert(.balancer) }
@@ -152,9 +158,11 @@ struct SwarmPlan {
     var topics: [String] { [Self.orders] + (has(.compaction) ? [Self.changelog] : []) }
 
     var groups: [String] {
-        [Self.classicGroup] + (has(.consumerProtocol) ? [Self.consumerGroup] : [])
-            + (has(.streamsProtocol) ? [Self.streamsGroup] : [])
-            + (has(.queue) ? [Self.shareGroup] : [])
+        let optional: [(feature: SwarmFeature, group: String)] = [
+            (.consumerProtocol, Self.consumerGroup), (.streamsProtocol, Self.streamsGroup),
+            (.http, Self.httpGroup), (.queue, Self.shareGroup),
+        ]
+        return [Self.classicGroup] + optional.filter { has($0.feature) }.map(\.group)
     }
 
     var deadLetterTopics: [String] {

@@ -141,6 +141,7 @@ final class SwarmScript: @unchecked Sendable {
         }
         while let change = site.reconfigurations.popLast() { try await change.takeBack(at: site) }
         try await awaitRecovery()
+        site.swarm.accepted.resume(at: site.now)
         site.restoreDisks()
         try await site.bucketReplication?.switchBack()
         try await standby?.link()
@@ -164,6 +165,7 @@ final class SwarmScript: @unchecked Sendable {
         for node in site.world.nodes { node.kill() }
         (site, self.standby) = (standby.site, nil)
         applications = SwarmApplications(at: site)
+        forgetAcceptances()
         applications.start()
         await work(upTo: 1_000)
     }
@@ -171,8 +173,15 @@ final class SwarmScript: @unchecked Sendable {
     private func restore() async throws(Abandoned) {
         guard plan.has(.restore) else { return }
         try await SwarmRestore(site: site).play(beside: applications)
+        forgetAcceptances()
         applications.start()
         await work(upTo: 1_000)
+    }
+
+    /// A promoted or restored queue may lack the latest of them.
+    private func forgetAcceptances() {
+        site.swarm.accepted.suspend()
+        site.swarm.accepted.resume(at: site.now)
     }
 
     // MARK: Long times
@@ -209,6 +218,8 @@ final class SwarmScript: @unchecked Sendable {
             for site in sites { try await expiry.check(site) }
             site.swarm.ledger.forgetExpired(at: site.now)
             site.swarm.copied.formIntersection(site.swarm.ledger.entries.keys)
+            let entries = site.swarm.ledger.entries
+            site.swarm.accepted.forget { entries[$0.id] == nil }
             usage.sample(sites)
             site.world.narrate(usage.lines.last ?? "")
         }

@@ -1,5 +1,6 @@
 import Admin
 import Broker
+import Bytes
 import ClusterMetadata
 import KafkaClient
 import KafkaHistory
@@ -24,8 +25,21 @@ final class Swarm: @unchecked Sendable {
     var copied: Set<Int> = []
     /// The keys that a ``Reconfiguration`` has changed so far.
     var changedKeys: Set<String> = []
+    var accepted = AcceptedJobs()
+    /// By offset, when the ``SwarmHTTPConsumer`` last got a tombstone of the changelog.
+    var tombstonesOverHTTP: [Int64: Int64] = [:]
 
     init(_ plan: SwarmPlan) { (self.plan, ledger) = (plan, SwarmLedger(groups: plan.groups)) }
+
+    /// In the registry's wire format: a zero, the schema's id, and the record's name.
+    func value(of entry: SwarmLedger.Entry) -> ByteSlice? {
+        guard !entry.isTombstone else { return nil }
+        var value = ByteWriter()
+        value.write(Int8(0))
+        value.write(Int32(schemas.keys.max() ?? 0))
+        value.write(UndoLedger.value(named: "\(entry.id)"))
+        return value.finishContiguous()
+    }
 }
 
 /// One cluster of a swarm run, as its operator sees it, and its faults.
@@ -193,6 +207,23 @@ final class SwarmSite: @unchecked Sendable {
         if world.counts.moves > 0, world.nodes.count > 3 { SwarmFeature.moves.mark.hit() }
     }
 
+    // MARK: Deliveries
+
+    func checkCommitted(_ id: Int, gotBy reader: String) {
+        guard let entry = swarm.ledger.entries[id], entry.state == .aborted else { return }
+        world.report(.abortedRead, "\(reader) got \(entry)")
+    }
+
+    /// The queue gets aborted records too once the operator has changed its isolation level.
+    func checkCommitted(job id: Int, gotBy worker: String) {
+        if !swarm.changedKeys.contains(SwarmPlan.isolationKey) { checkCommitted(id, gotBy: worker) }
+    }
+
+    func checkNotAccepted(_ job: AcceptedJobs.Job, askedAt: Int64, by worker: String) {
+        guard let flaw = swarm.accepted.flaw(ofDelivering: job, askedAt: askedAt) else { return }
+        world.report(.settledRecordDelivered, "\(worker): \(flaw)")
+    }
+
     // MARK: Faults
 
     /// Other programs take most of one disk: its free space stays below the reserve, or above it.
@@ -320,7 +351,7 @@ extension CoverageMark {
     static let lossAccepted = Self("promotion-loss-accepted")
 
     static let swarmMarks: [Self] =
-        SwarmFeature.allCases.map(\.mark) + balancerMarks + fullDiskMarks + [
+        SwarmFeature.allCases.map(\.mark) + balancerMarks + fullDiskMarks + httpMarks + [
             lossNamed, actUndone, topicReplaced, consumerReset, missingAccepted, lossAccepted,
             guaranteeChecked, mirrorUndoFollowed, mirrorPassedLoss, mirrorCopiedAnew,
             mirrorSourceReturned, ledInRack, fallbackNamed, groupRequestForwarded,

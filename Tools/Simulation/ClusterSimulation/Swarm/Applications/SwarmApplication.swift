@@ -21,14 +21,24 @@ final class SwarmApplication: @unchecked Sendable {
     var isStalled = false
     private let site: SwarmSite
     private var state = State.stopped
-    private var steps = 0
+    /// By its number, the steps of each process that runs.
+    private var steps: [Int: Int] = [:]
 
     init(_ name: String, at site: SwarmSite) { (self.name, self.site) = (name, site) }
+
+    /// Those after the first use HTTP.
+    private var processCount: Int {
+        guard site.plan.has(.http) else { return 1 }
+        return name == SwarmPlan.shareGroup ? 3 : name == Self.producer ? 2 : 1
+    }
 
     func start() {
         guard state == .stopped else { return }
         state = .running
-        Task(executorPreference: site.client.loop) { await self.run() }
+        for number in 0..<processCount {
+            steps[number] = 0
+            Task(executorPreference: site.client.loop) { await self.run(number) }
+        }
     }
 
     func stop() async throws(Abandoned) {
@@ -41,25 +51,30 @@ final class SwarmApplication: @unchecked Sendable {
         guard !isStalled else { return }
         isStalled = true
         let seen = steps
-        try await site.eventually { steps > seen || state == .stopped ? nil : "\(name) hangs" }
+        try await site.eventually { steps.allSatisfy { $1 != seen[$0] } ? nil : "\(name) hangs" }
     }
 
-    private func run() async {
+    private func run(_ number: Int) async {
         let client = SwarmClient(name, of: site)
+        let http = SwarmHTTPClient(name: "\(name)-http\(number)", site: site)
         var process: any SwarmProcess =
-            switch name {
-            case Self.producer: SwarmProducer(client)
-            case SwarmPlan.shareGroup: SwarmWorker(client)
+            switch (name, number) {
+            case (Self.producer, 0): SwarmProducer(client)
+            case (Self.producer, _): SwarmHTTPProducer(http: http)
+            case (SwarmPlan.shareGroup, 0): SwarmWorker(client)
+            case (SwarmPlan.shareGroup, _): SwarmHTTPWorker(http: http)
+            case (SwarmPlan.httpGroup, _): SwarmHTTPConsumer(http: http)
             default: SwarmConsumer(of: name, client)
             }
         while state == .running {
             await site.client.pause(upTo: .milliseconds(500))
             await process.step(isStalled: isStalled)
-            steps += 1
+            steps[number, default: 0] += 1
         }
         await process.close()
         client.close()
-        state = .stopped
+        steps[number] = nil
+        if steps.isEmpty { state = .stopped }
     }
 }
 

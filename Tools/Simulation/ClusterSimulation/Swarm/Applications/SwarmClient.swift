@@ -143,21 +143,25 @@ final class SwarmClient: @unchecked Sendable {
 
     static func id(of record: Record) -> Int? {
         let header = record.headers.first { $0.key == idHeader }?.value
-        return header.flatMap { Int(String(decoding: $0.array, as: UTF8.self)) }
+        return id(header: header?.array, value: record.value?.array)
+    }
+
+    /// A record from version 2 of HTTP's produce has no header.
+    static func id(header: [UInt8]?, value: @autoclosure () -> [UInt8]?) -> Int? {
+        if let header { return Int(String(decoding: header, as: UTF8.self)) }
+        return value().flatMap { UndoLedger.names(in: $0).first }.flatMap { Int($0) }
     }
 
     /// The id of a record that was delivered as committed.
     private func id(of record: Record) -> Int? {
         let id = Self.id(of: record)
-        if let id, let entry = site.swarm.ledger.entries[id], entry.state == .aborted {
-            site.world.report(.abortedRead, "\(requests.client.name) got \(entry)")
-        }
+        if let id { site.checkCommitted(id, gotBy: requests.client.name) }
         return id
     }
 
-    /// The queue gets aborted records too once the operator has changed its isolation level.
     func id(ofJob record: Record) -> Int? {
-        site.swarm.changedKeys.contains(SwarmPlan.isolationKey)
-            ? Self.id(of: record) : id(of: record)
+        let id = Self.id(of: record)
+        if let id { site.checkCommitted(job: id, gotBy: requests.client.name) }
+        return id
     }
 }

@@ -129,14 +129,9 @@ struct SwarmProducer: SwarmProcess {
             time: site.now
         )
         swarm.ledger.send(entry)
-        // The registry's wire format: a zero, and the schema's id.
-        var value = ByteWriter()
-        value.write(Int8(0))
-        value.write(Int32(swarm.schemas.keys.max() ?? 0))
-        value.write(UndoLedger.value(named: "\(entry.id)"))
         builder.append(
             key: ByteSlice(Array(entry.key.utf8)),
-            value: entry.isTombstone ? nil : value.finishContiguous(),
+            value: swarm.value(of: entry),
             headers: [(SwarmClient.idHeader, ByteSlice(Array("\(entry.id)".utf8)))]
         )
         return entry.id

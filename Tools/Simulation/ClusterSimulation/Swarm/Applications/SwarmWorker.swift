@@ -88,6 +88,7 @@ struct SwarmWorker: SwarmProcess {
         var fetch = ShareFetchRequest()
         (fetch.groupId, fetch.memberId, fetch.topics) = (Self.group, memberID, [topic])
         (fetch.maxWaitMs, fetch.minBytes, fetch.maxRecords, fetch.batchSize) = (50, 1, 500, 500)
+        let askedAt = site.now
         let reply = await client.askLeader(of: partition, fetch, version: 2) {
             $0.responses.first?.partitions.first?.errorCode ?? $0.errorCode
         }?.responses.first?.partitions.first
@@ -99,6 +100,9 @@ struct SwarmWorker: SwarmProcess {
             for record in records where ranges.contains(where: { $0 ~= record.offset.rawValue }) {
                 ids[record.offset.rawValue] = client.id(ofJob: record)
             }
+        }
+        for (offset, id) in ids.sorted(by: { $0.key < $1.key }) {
+            site.checkNotAccepted(.init(id: id, offset: offset), askedAt: askedAt, by: memberID)
         }
         return HeldJobs(partition: partition, topicID: topicID, ranges: ranges, ids: ids)
     }

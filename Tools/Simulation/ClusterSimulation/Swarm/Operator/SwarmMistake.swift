@@ -95,6 +95,7 @@ final class SwarmMistake: @unchecked Sendable {
         default:
             let reader = site.choose(applications.readers + applications.readers.suffix(1))
             try await reader.stop()
+            if reader.name == SwarmPlan.shareGroup { site.swarm.accepted.suspend() }
             if kind == .resetOffsets { try await site.createGroupIfMissing(reader.name) }
             let ends = try await site.offsets(.latest, in: SwarmPlan.orders)
             return GroupChange(site: site, kind: kind, group: reader.name, ends: ends)
@@ -117,6 +118,7 @@ final class SwarmMistake: @unchecked Sendable {
     // MARK: The undo
 
     func undo() async throws(Abandoned) {
+        site.swarm.accepted.suspend()
         let margin = SwarmLedger.clockError / .milliseconds(1)
         let isGuaranteed = site.client.loop.clock.wallMilliseconds + margin < guaranteedUntil ?? 0
         let ids = try await site.obtain("listing acts", acts).map(\.id)
@@ -225,6 +227,7 @@ final class SwarmMistake: @unchecked Sendable {
 
     /// As `chronik undo purge` does for a name: its acts, and what was deleted for good.
     func purge() async throws(Abandoned) {
+        site.swarm.accepted.suspend()
         try await purgeActs()
         if case .topic(let name) = act.subject {
             try await site.eventually {
