@@ -34,6 +34,36 @@ struct ShareStartTests {
         expectEqual(coordinator.shard.nextDeadline, .max)
     }
 
+    @Test func `a heartbeat that only starts a group adds no member, and writes only once`() throws
+    {
+        let refused = try coordinator.shareHeartbeat("http", inDoubt: true, startsOnly: true)
+        expectEqual(refused.code, .coordinatorNotAvailable)
+        expectEqual(starts(), [:])
+        try expectEqual(coordinator.shareHeartbeat("http", startsOnly: true).code, ErrorCode.none)
+        expectEqual(starts(), [0: .latest, 1: .latest])
+        let records = coordinator.log.count
+        try expectEqual(coordinator.shareHeartbeat("http", startsOnly: true).code, ErrorCode.none)
+        expectEqual(coordinator.log.count, records)
+        coordinator.failOver(to: 2)
+        expectEqual(coordinator.startedShares(), [[0, 1]])
+        expectEqual(coordinator.shard.shares.describe("g")?.members.count, 0)
+    }
+
+    @Test func `a heartbeat that only starts a topic changes no assignment`() throws {
+        try coordinator.startShareGroup()
+        let joined = try coordinator.shareHeartbeat("a")
+        expectEqual(joined.assignment, ["t": [0, 1]])
+        coordinator.grow("other", to: 1)
+        // Not even under a member's id.
+        try coordinator.shareHeartbeat("a", topics: ["other"], startsOnly: true)
+        expectEqual(starts(), [0: .latest])
+        let next = try coordinator.shareHeartbeat("a", epoch: joined.epoch)
+        expectEqual(next.code, ErrorCode.none)
+        expectEqual(next.assignment ?? joined.assignment, joined.assignment)
+        let members = coordinator.shard.shares.describe("g")?.members
+        expectEqual(members?.map(\.subscribedTopicNames), [["t"]])
+    }
+
     @Test func `a new or restored coordinator finds the partitions that were added before`() throws
     {
         try coordinator.startShareGroup()

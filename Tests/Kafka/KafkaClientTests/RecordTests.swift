@@ -21,11 +21,12 @@ struct RecordTests {
 
     // MARK: Producing
 
-    private func produced(_ code: ErrorCode) -> MockBrokers.Reply {
+    private func produced(_ code: ErrorCode, at offset: Int64 = 0) -> MockBrokers.Reply {
         var response = ProduceResponse()
         response.responses = [.init()]
         response.responses[0].partitionResponses = [.init()]
         response.responses[0].partitionResponses[0].errorCode = code.rawValue
+        response.responses[0].partitionResponses[0].baseOffset = offset
         return .message(response)
     }
 
@@ -55,6 +56,56 @@ struct RecordTests {
         let batches = try brokers.calls(of: .produce).map(batch)
         expectEqual(batches.map(\.baseSequence), [0, 0, 3])
         expectTrue(batches[0] == batches[1] && batches[0].producerID == 7)
+    }
+
+    @Test func `a send that fails names the batches that it has written`() throws {
+        var next: Int64 = 40
+        brokers.script = { call in
+            guard call.api == .produce else { return nil }
+            let count = try batch(in: call).recordCount
+            guard count <= 2 else { return produced(.messageTooLarge) }
+            guard next < 45 else { return produced(.invalidRecord) }
+            defer { next += Int64(count) }
+            return produced(.none, at: next)
+        }
+        let (code, written) = try brokers.run { cluster in
+            let producer = try await TopicProducer(topic: "t", codec: .none, in: cluster)
+            let message = TopicProducer.Message(key: nil, value: ByteSlice("v"))
+            try await producer.send([message])
+            var code: ErrorCode?
+            do throws(ClientError) {
+                try await producer.send(Array(repeating: message, count: 5))
+            } catch {
+                code = error.code
+            }
+            return (code, producer.written)
+        }
+        expectEqual(code, .invalidRecord)
+        expectEqual(written.map(\.baseOffset), [41, 43])
+        expectEqual(written.map(\.count), [2, 2])
+    }
+
+    @Test(arguments: [
+        (Int64(0), ErrorCode.requestTimedOut, 0), (RetryWindow.backoff / 2, .notEnoughReplicas, 1),
+    ])
+    func `a send begins no request after its deadline, and reports the last error`(
+        patience: Int64,
+        expected: ErrorCode,
+        requests: Int
+    ) throws {
+        brokers.script = { $0.api == .produce ? produced(.notEnoughReplicas) : nil }
+        let code = try brokers.run { cluster -> ErrorCode? in
+            let producer = try await TopicProducer(topic: "t", codec: .none, in: cluster)
+            let message = TopicProducer.Message(key: nil, value: ByteSlice("v"))
+            do throws(ClientError) {
+                try await producer.send([message], until: cluster.loop.clock.monotonic + patience)
+                return nil
+            } catch {
+                return error.code
+            }
+        }
+        expectEqual(code, expected)
+        expectEqual(brokers.calls(of: .produce).count, requests)
     }
 
     @Test func `a batch that is too large is split`() throws {

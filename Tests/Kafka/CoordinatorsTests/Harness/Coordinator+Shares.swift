@@ -1,7 +1,9 @@
+import Bytes
 import ClusterMetadata
 import Coordinators
 import KafkaMessages
 import KafkaProtocol
+import KafkaWire
 import Testing
 
 extension Coordinator {
@@ -23,11 +25,17 @@ extension Coordinator {
         epoch: Int32 = 0,
         topics: [String]? = nil,
         group: String = "g",
-        inDoubt: Bool = false
+        inDoubt: Bool = false,
+        startsOnly: Bool = false
     ) throws -> HeartbeatResult {
         var request = ShareGroupHeartbeatRequest()
         (request.groupId, request.memberId, request.memberEpoch) = (group, member, epoch)
         request.subscribedTopicNames = topics ?? (epoch == 0 ? ["t"] : nil)
+        if startsOnly {
+            request.unknownTaggedFields = [
+                TaggedField(tag: PrivateTag.startOnly, data: ByteSlice())
+            ]
+        }
         let client = GroupClient(clientID: "client", host: "/127.0.0.1", version: 1)
         let token = perform {
             $0.shares.heartbeat(request, client, isMetadataInDoubt: inDoubt, token: $1, now: now)
