@@ -21,21 +21,19 @@ struct SwarmHTTPClient {
         // Unchecked: the simulation runs on one thread.
         private(set) var hasEnded = false
         private(set) var response: AdminResponse?
-        private var action: (@Sendable () -> Void)?
+        var action: (@Sendable () -> Void)?
         private var lease: PortMemory.Lease?
 
         init(_ lease: PortMemory.Lease) { self.lease = lease }
 
         func onEnd(_ body: @escaping @Sendable () -> Void) {
-            if hasEnded { body() } else if response == nil { action = body }
+            if hasEnded { body() } else { action = body }
         }
 
         func reserve(_ bytes: Int) -> Bool { lease?.grow(by: bytes) ?? false }
         func release(_ bytes: Int) { lease?.shrink(by: bytes) }
 
-        func finish(with response: AdminResponse) {
-            (self.response, action, lease) = (response, nil, nil)
-        }
+        func finish(with response: AdminResponse) { (self.response, lease) = (response, nil) }
 
         func leave() {
             hasEnded = true
@@ -104,14 +102,13 @@ struct SwarmHTTPClient {
             await site.client.loop.sleep(nanoseconds: min(deadline - site.now, .milliseconds(10)))
             watch()
         }
-        guard let response = exchange.response else {
-            guard machine.incarnation == incarnation else { return nil }
-            CoverageMark.httpClientLeft.hit()
-            exchange.leave()
-            return nil
-        }
-        guard site.chance(oneIn: 20) else { return response }
-        CoverageMark.httpResponseLost.hit()
+        // The action may refer to the exchange.
+        defer { exchange.action = nil }
+        if let response = exchange.response, !site.chance(oneIn: 20) { return response }
+        guard machine.incarnation == incarnation else { return nil }
+        (exchange.response == nil ? CoverageMark.httpClientLeft : .httpResponseLost).hit()
+        // The node does not learn of a loss behind its socket.
+        if exchange.response == nil || site.chance(oneIn: 2) { exchange.leave() }
         return nil
     }
 

@@ -55,7 +55,9 @@ struct SwarmHTTPWorker: SwarmProcess {
             "timeout": .integer(site.choose([0, 300, 1_500])),
         ])
         let askedAt = site.now
-        let response = await http.send("POST", Self.path + "/receive", body, expecting: [404])
+        // A node refuses a mirror's jobs until it has learned of the promotion.
+        let expected: Set<Int> = site.plan.has(.link) ? [404, 409] : [404]
+        let response = await http.send("POST", Self.path + "/receive", body, expecting: expected)
         let records = response?.json["records"]?.arrayValue ?? []
         let deliveries = records.compactMap { record -> Delivery? in
             guard let id = SwarmHTTPClient.id(of: record),
