@@ -314,7 +314,8 @@ def test_a_body_is_refused_for_memory_only_if_it_can_never_fit(tmp_path):
 def test_protobuf_has_its_default_values_and_json_names(port, kafka, topic):
     schema = """syntax = "proto3"; enum Speed { HIGH = 0; LOW = 1; }
         message Reading { int32 sensor_id = 1; Speed speed = 2; repeated string tags = 3;
-                          optional string note = 4; map<string, int32> counts = 5; bytes raw = 6; }"""
+                          optional string note = 4; map<string, int32> counts = 5;
+                          bytes raw = 6; }"""
     port.produce(kafka.create(topic), [{"value": {}}], "protobuf", value_schema=schema).ok()
     complete = {"sensorId": 0, "speed": "HIGH", "tags": [], "counts": {}, "raw": ""}
     assert values(port.read(topic, format="protobuf").ok()) == [complete]
@@ -659,7 +660,8 @@ def test_plans_count_the_jobs_that_http_workers_hold(node, port, kafka, topic):
         for words in ["delete"], ["seek", "--to-start"], ["delete-offsets", "--topic", topic]:
             done = chronik.run("group", words[0], topic, *words[1:], "--dry-run")
             yield done.stdout + done.stderr
-        yield str(console.request("POST", "/api/v1/group/delete", {"group": topic, "dry_run": True}))
+        deletion = {"group": topic, "dry_run": True}
+        yield str(console.request("POST", "/api/v1/group/delete", deletion))
         yield str(console.reset(group=topic, topic=topic, to="start", dry_run=True))
 
     for plan in plans():

@@ -7,9 +7,8 @@ import Platform
 import Security
 
 /// Serves the HTTP port's routes on any node: docs/internals/http-port.md.
-///
-/// It is confined to the first event loop.
 package final class HTTPProxy: ProxyBackend, LongCallHandler, @unchecked Sendable {
+    // Unchecked: confined to the first event loop.
     package let node: ProxyNode
     private let writer = RecordWriter()
     private let queues = QueueRoutes()

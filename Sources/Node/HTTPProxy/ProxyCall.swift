@@ -10,8 +10,9 @@ import NodeCore
 import Platform
 import Security
 
-/// One request, and the cluster as its caller may use it; confined to the first event loop.
+/// One request, and the cluster as its caller may use it.
 final class ProxyCall: @unchecked Sendable {
+    // Unchecked: confined to the first event loop.
     /// Where the request has entered the cluster.
     enum Origin {
         case port
@@ -44,6 +45,7 @@ final class ProxyCall: @unchecked Sendable {
         in exchange: any HTTPExchange,
         on node: ProxyNode
     ) {
+        node.cluster.loop.preconditionInEventLoop()
         (self.request, self.path, self.caller) = (request, path, caller)
         (self.origin, self.exchange, self.node) = (origin, exchange, node)
     }

@@ -8,8 +8,9 @@ import Partitions
 import Platform
 import Registry
 
-/// The services of a node that the HTTP port's routes use; confined to the first event loop.
+/// The services of a node that the HTTP port's routes use.
 package final class ProxyNode: @unchecked Sendable {
+    // Unchecked: confined to the first event loop.
     let cluster: ClusterState
     let cache: MetadataCache
     let clients: NodeClients
@@ -42,7 +43,10 @@ package final class ProxyNode: @unchecked Sendable {
         self.metrics = ProxyMetrics(in: metrics, memory: memory)
     }
 
-    func randomID() -> KafkaUUID { KafkaUUID(from: &generator) }
+    func randomID() -> KafkaUUID {
+        cluster.loop.preconditionInEventLoop()
+        return KafkaUUID(from: &generator)
+    }
 
     func random(below count: Int) -> Int { generator.below(count) }
 

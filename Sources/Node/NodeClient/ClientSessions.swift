@@ -8,11 +8,12 @@ import Platform
 import RaftRuntime
 import Security
 
-/// Serves the clients inside this node and inside others; confined to the first event loop.
+/// Serves the clients inside this node and inside others.
 ///
 /// A request goes through the router like one from a socket, so the same code authorizes, throttles,
 /// audits and handles it.
 final class ClientSessions: LongCallHandler, NodeCallHandler, @unchecked Sendable {
+    // Unchecked: confined to the first event loop.
     private struct Key: Hashable {
         let connection: UInt64
         let caller: NodeCaller
@@ -51,6 +52,7 @@ final class ClientSessions: LongCallHandler, NodeCallHandler, @unchecked Sendabl
     var admitsAnonymousToData: Bool { listeners.allSatisfy(\.admitsAnonymousClients) }
 
     func open(for caller: NodeCaller) -> InternalSession {
+        loop.preconditionInEventLoop()
         var listener = listeners[0]
         listener.name = caller.port.listenerName
         let client = ClientConnection(

@@ -14,11 +14,12 @@ package protocol LongCallHandler: AnyObject, Sendable {
     func respond(to payload: ByteSlice, _ cancellation: Cancellation) async -> ByteRope
 }
 
-/// Calls to other nodes that may wait for long, and may be large; confined to the first event loop.
+/// Calls to other nodes that may wait for long, and may be large.
 ///
 /// A node serves only a few hundred calls of a peer at a time, and the cluster needs those. So a
 /// request is a call that is confirmed at once, and its response is a call in the other direction.
 package final class LongCalls: NodeCallHandler, @unchecked Sendable {
+    // Unchecked: confined to the first event loop.
     /// Why a call has no response; unless it was not sent, it may have taken effect.
     package enum Failure: Error {
         case notSent, lost, timedOut, cancelled
@@ -42,8 +43,9 @@ package final class LongCalls: NodeCallHandler, @unchecked Sendable {
             (self.deadline, self.incarnation) = (deadline, incarnation)
         }
 
-        func continues(with part: LongCallPart) -> Bool {
-            Int(part.offset) == received.count && received.count < LongCalls.maxPayloadBytes
+        func continues(with part: LongCallPart, on loop: EventLoop) -> Bool {
+            loop.preconditionInEventLoop()
+            return Int(part.offset) == received.count && received.count < LongCalls.maxPayloadBytes
         }
     }
 
@@ -100,6 +102,7 @@ package final class LongCalls: NodeCallHandler, @unchecked Sendable {
         within timeout: Int64,
         _ cancellation: Cancellation
     ) async throws(Failure) -> (id: UInt64, response: ByteSlice) {
+        cluster.loop.preconditionInEventLoop()
         guard cluster.isLive(node), !cancellation.isCancelled else { throw .notSent }
         let (key, done) = (Key(node: node, id: nextID()), Signal())
         let call = begin(with: node, timeout: timeout)
@@ -173,7 +176,7 @@ package final class LongCalls: NodeCallHandler, @unchecked Sendable {
             call?.result = .failure(.cancelled)
             (call?.cancellation ?? responded.remove(key))?.cancel()
         case .response:
-            guard let call = made[key], call.continues(with: part) else {
+            guard let call = made[key], call.continues(with: part, on: cluster.loop) else {
                 return false
             }
             call.received.append(part.bytes)
@@ -183,7 +186,7 @@ package final class LongCalls: NodeCallHandler, @unchecked Sendable {
                 served[key] != nil || served.count < Self.maxServed
             else { return false }
             let call = served[key] ?? begin(with: node, timeout: timeout)
-            guard call.continues(with: part) else { return false }
+            guard call.continues(with: part, on: cluster.loop) else { return false }
             served[key] = call
             // A slice would keep the transport's whole buffer for as long as the call waits.
             call.received.append(part.bytes.count < 4_096 ? part.bytes.copied() : part.bytes)

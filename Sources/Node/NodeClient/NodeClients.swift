@@ -11,8 +11,9 @@ import Security
 
 /// Gives the node's features a Kafka client with a caller's rights and quotas.
 ///
-/// It is confined to the first event loop, and so are its clients.
+/// Use it and its clients on the first event loop.
 package final class NodeClients: @unchecked Sendable {
+    // Unchecked: confined to the first event loop.
     /// A quota holds back a whole connection, so the requests of each quota have their own.
     package enum Traffic: Sendable {
         case produce, fetch, other

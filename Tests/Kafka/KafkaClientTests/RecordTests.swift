@@ -89,7 +89,7 @@ struct RecordTests {
         (Int64(0), ErrorCode.requestTimedOut, 0), (RetryWindow.backoff / 2, .notEnoughReplicas, 1),
     ])
     func `a send begins no request after its deadline, and reports the last error`(
-        patience: Int64,
+        timeLimit: Int64,
         expected: ErrorCode,
         requests: Int
     ) throws {
@@ -98,7 +98,7 @@ struct RecordTests {
             let producer = try await TopicProducer(topic: "t", codec: .none, in: cluster)
             let message = TopicProducer.Message(key: nil, value: ByteSlice("v"))
             do throws(ClientError) {
-                try await producer.send([message], until: cluster.loop.clock.monotonic + patience)
+                try await producer.send([message], until: cluster.loop.clock.monotonic + timeLimit)
                 return nil
             } catch {
                 return error.code

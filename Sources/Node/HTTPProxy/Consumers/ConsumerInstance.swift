@@ -14,8 +14,9 @@ import Security
 
 /// A consumer of Confluent's version 2: its membership and its positions.
 ///
-/// It is confined to the first event loop, and is used by whoever has its ``turn``.
+/// It is used by whoever has its ``turn``.
 final class ConsumerInstance: @unchecked Sendable {
+    // Unchecked: confined to the first event loop.
     /// What the instance reads.
     enum Source {
         case nothing
@@ -191,6 +192,7 @@ final class ConsumerInstance: @unchecked Sendable {
         var reader = PartitionReader(settings.format, from: before, maxBytes: maxBytes, for: call)
         var frame = Frame()
         let outcome = try await reader.read(within: wait, in: &frame)
+        call.loop.preconditionInEventLoop()
         let hasRecords = reader.renderer.count > 0
         if !hasRecords, let failure = outcome.failure,
             failure.code == .overQuota || failure == .noMemory

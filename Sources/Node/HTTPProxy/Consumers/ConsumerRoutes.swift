@@ -14,8 +14,9 @@ import Security
 /// Keeps the consumer instances of the groups that this node coordinates, and forwards requests for
 /// the others.
 ///
-/// So a load balancer may send each request to any node. It is confined to the first event loop.
+/// So a load balancer may send each request to any node.
 final class ConsumerRoutes: @unchecked Sendable {
+    // Unchecked: confined to the first event loop.
     private struct Key: Hashable {
         let group: String
         let name: String
@@ -99,6 +100,7 @@ final class ConsumerRoutes: @unchecked Sendable {
             )
         }
         let instance = ConsumerInstance(key.name, settings, for: call)
+        call.loop.preconditionInEventLoop()
         instances[key] = instance
         call.node.metrics.consumers.add(1)
         instance.end.onCancel { [self, node = call.node] in

@@ -16,9 +16,9 @@ import ShareDelivery
 
 /// The share sessions in which HTTP workers hold jobs of this node's partitions.
 ///
-/// Each response with jobs has its own session, which ends with its last lock. It is confined to the
-/// first event loop.
+/// Each response with jobs has its own session, which ends with its last lock.
 final class JobSessions: @unchecked Sendable {
+    // Unchecked: confined to the first event loop.
     typealias Failure = (receipt: Receipt, error: ProxyError)
 
     private final class Session {
@@ -174,6 +174,7 @@ final class JobSessions: @unchecked Sendable {
         call.exchange.release(16 << 10)
         let connection = try await call.node.clients.connect(to: nodeID, for: call.caller)
         let session = Session(topicID: topic.id, on: connection, for: call)
+        call.loop.preconditionInEventLoop()
         sessions[session.member] = session
         let watch = call.departure.onCancel { [weak self, member = session.member] in
             self?.close(member)
@@ -322,6 +323,7 @@ final class JobSessions: @unchecked Sendable {
         #if CHRONIK_PLANT
         if PlantedMistake.inForce == .httpRefusalIgnored { errors = errors.mapValues { _ in nil } }
         #endif
+        call.loop.preconditionInEventLoop()
         let sent = Set(held)
         var (locks, failures) = (session.locks, [Failure]())
         for receipt in receipts {

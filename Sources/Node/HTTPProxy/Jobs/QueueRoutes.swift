@@ -9,11 +9,12 @@ import Platform
 import RecordMessages
 import Security
 
-/// Hands out and settles the jobs of a share group, on any node; confined to the first event loop.
+/// Hands out and settles the jobs of a share group, on any node.
 ///
 /// The locks are in the ``JobSessions`` of the partitions' leaders. A worker is no member of the
 /// group, so it sees all partitions, and takes none from the members.
 final class QueueRoutes: @unchecked Sendable {
+    // Unchecked: confined to the first event loop.
     private struct Key: Hashable {
         let user: Principal
         let group: String
@@ -54,6 +55,7 @@ final class QueueRoutes: @unchecked Sendable {
 
         let key = Key(user: call.caller.principal, group: call.path.group, topic: topic.name)
         let (queue, over) = (waiting[key] ?? Turns(1), Cancellation())
+        call.loop.preconditionInEventLoop()
         waiting[key] = queue
         let timer = call.loop.schedule(after: deadline - call.now) { over.cancel() }
         call.departure.onCancel { over.cancel() }

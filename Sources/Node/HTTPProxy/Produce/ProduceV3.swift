@@ -131,7 +131,7 @@ struct ProduceV3: Sendable {
             if part.name == .key { message.key = bytes } else { message.value = bytes }
             described.append((part.name.rawValue, describe(part, encoder, size: bytes?.count ?? 0)))
         }
-        let timestamp = message.timestamp ?? call.loop.clock.wallMilliseconds
+        let timestamp = message.timestamp ?? call.loop.clock.wall.rawValue
         message.timestamp = timestamp
         let outcome = try await writer.write([message], to: topic, for: call)
         if let failure = outcome.failure { throw failure }

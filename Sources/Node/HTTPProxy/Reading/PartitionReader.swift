@@ -26,7 +26,13 @@ struct PartitionReader {
     private final class Race: @unchecked Sendable {
         // Unchecked: confined to the first event loop.
         let over = Cancellation()
-        var winner: Fetched?
+        private(set) var winner: Fetched?
+
+        func finish(with fetched: Fetched, on loop: EventLoop) {
+            loop.preconditionInEventLoop()
+            if !over.isCancelled { winner = fetched }
+            over.cancel()
+        }
     }
 
     static let defaultBytes = 1 << 20
@@ -137,8 +143,7 @@ struct PartitionReader {
                 let hasRecords =
                     (try? fetched.get())?.contains { $0.1.records?.isEmpty == false } ?? false
                 if !hasRecords, !race.over.isCancelled, call.now < end { await call.pause() }
-                if !race.over.isCancelled { race.winner = fetched }
-                race.over.cancel()
+                race.finish(with: fetched, on: call.loop)
             }
         }
         await done.wait()

@@ -90,10 +90,10 @@ struct SwarmHTTPClient {
             let node = machine.node, let loop = machine.platform?.loops[0]
         else { return nil }
         let exchange = Exchange(PortMemory.Lease(of: node.proxyMemory, clock: loop.clock))
-        let impatience = site.choose([200_000, 3_000_000, 300_000_000])
-        let patience =
-            site.chance(oneIn: 12) ? Int64(site.client.generator.below(impatience)) : Self.timeout
-        let (deadline, incarnation) = (site.now + patience, machine.incarnation)
+        let longestWait = site.choose([200_000, 3_000_000, 300_000_000])
+        let wait =
+            site.chance(oneIn: 12) ? Int64(site.client.generator.below(longestWait)) : Self.timeout
+        let (deadline, incarnation) = (site.now + wait, machine.incarnation)
         Task(executorPreference: loop) { [proxy = node.proxy] in
             exchange.finish(with: await proxy.respond(to: request, from: Self.caller, in: exchange))
         }
