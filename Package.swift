@@ -362,6 +362,7 @@ if Context.environment["CHRONIK_FUZZ"] != nil {
         fuzzer("fuzz-text", path: "Text", ["RecordText", "FuzzDriver"]),
         fuzzer("fuzz-sasl", path: "Sasl", ["Kerberos", "FuzzDriver"]),
         fuzzer("fuzz-registry", path: "Registry", ["SchemaRegistry", "FuzzDriver"]),
+        fuzzer("fuzz-proxy", path: "Proxy", ["HTTPProxy", "FuzzDriver"]),
         fuzzer("fuzz-log", path: "Log", ["WriteAheadLog", "FuzzDriver"]),
         fuzzer(
             "fuzz-segments",
