@@ -10,7 +10,7 @@ package struct RecordBatchBuilder: ~Copyable {
         case control = 0x30
     }
 
-    private var writer = ByteWriter(capacity: 512)
+    private var writer: ByteWriter
     private let baseTimestamp: Int64
     private var maxTimestamp: Int64
     private(set) package var count: Int32 = 0
@@ -19,7 +19,8 @@ package struct RecordBatchBuilder: ~Copyable {
     package var baseSequence: Int32 = -1
     package var kind = Kind.plain
 
-    package init(baseTimestamp: Int64) {
+    package init(baseTimestamp: Int64, capacity: Int = 512) {
+        writer = ByteWriter(capacity: capacity)
         self.baseTimestamp = baseTimestamp
         maxTimestamp = RecordBatch.noTimestamp
         for _ in 0..<RecordBatch.headerBytes { writer.write(UInt8(0)) }
@@ -36,31 +37,44 @@ package struct RecordBatchBuilder: ~Copyable {
     ) {
         let timestamp = timestamp ?? baseTimestamp
         maxTimestamp = max(maxTimestamp, timestamp)
-        var body = ByteWriter(capacity: 64)
-        body.write(Int8(0))
-        body.writeVarlong(timestamp - baseTimestamp)
-        body.writeVarint(count)
-        Self.write(key, to: &body)
-        Self.write(value, to: &body)
-        body.writeVarint(Int32(headers.count))
+        let delta = timestamp - baseTimestamp
+        var length = 1 + Self.size(of: delta) + Self.size(of: Int64(count))
+        length += Self.size(ofField: key?.count) + Self.size(ofField: value?.count)
+        length += Self.size(of: Int64(headers.count))
         for header in headers {
-            body.writeVarint(Int32(header.key.utf8.count))
-            body.write(utf8: header.key)
-            Self.write(header.value, to: &body)
+            length +=
+                Self.size(ofField: header.key.utf8.count) + Self.size(ofField: header.value?.count)
         }
-        let bytes = body.finishContiguous()
-        writer.writeVarint(Int32(bytes.count))
-        bytes.withUnsafeBytes { writer.write(contentsOf: $0) }
+        writer.writeVarint(Int32(length))
+        let start = writer.count
+        writer.write(Int8(0))
+        writer.writeVarlong(delta)
+        writer.writeVarint(count)
+        write(key)
+        write(value)
+        writer.writeVarint(Int32(headers.count))
+        for header in headers {
+            writer.writeVarint(Int32(header.key.utf8.count))
+            writer.write(utf8: header.key)
+            write(header.value)
+        }
+        precondition(writer.count - start == length, "a record's length is wrong")
         count += 1
     }
 
-    private static func write(_ bytes: ByteSlice?, to body: inout ByteWriter) {
-        guard let bytes else {
-            body.writeVarint(-1)
-            return
-        }
-        body.writeVarint(Int32(bytes.count))
-        bytes.withUnsafeBytes { body.write(contentsOf: $0) }
+    /// The bytes of a zigzag varint.
+    private static func size(of number: Int64) -> Int {
+        (70 - (((number << 1) ^ (number >> 63)) | 1).leadingZeroBitCount) / 7
+    }
+
+    /// With its length; `nil` stands for null.
+    private static func size(ofField count: Int?) -> Int {
+        size(of: Int64(count ?? -1)) + (count ?? 0)
+    }
+
+    private mutating func write(_ bytes: ByteSlice?) {
+        writer.writeVarint(Int32(bytes?.count ?? -1))
+        bytes?.withUnsafeBytes { writer.write(contentsOf: $0) }
     }
 
     /// The batch, with offset 0 and no leader epoch.

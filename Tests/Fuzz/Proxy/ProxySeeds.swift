@@ -82,8 +82,13 @@ enum ProxySeeds {
         )
         return [
             "call-part": part.encoded(),
-            "call-request": RemoteRequest(connection: 3, caller: caller, patience: 7, frame: frame)
-                .encoded(),
+            "call-request": RemoteRequest(
+                connection: 3,
+                caller: caller,
+                quotaTimeout: 7,
+                frame: frame
+            )
+            .encoded(),
             "call-outcome": SessionOutcome.response(frame).encoded(),
             "call-caller": caller.encoded(),
             "call-http": ForwardedHTTP(caller: caller, request: request).encoded(),

@@ -251,7 +251,16 @@ package final class TopicProducer {
     private func batch(of partition: Int32) -> RecordBatch {
         let lane = lanes[partition] ?? Lane()
         if let batch = lane.batch { return batch }
-        var builder = RecordBatchBuilder(baseTimestamp: cluster.loop.clock.wallMilliseconds)
+        // An estimate, so that the batch is seldom copied while it grows.
+        var capacity = RecordBatch.headerBytes
+        for message in lane.waiting.prefix(maxBatchRecords) {
+            capacity += 16 + (message.key?.count ?? 0) + (message.value?.count ?? 0)
+            if capacity >= Self.batchBytes + (4 << 10) { break }
+        }
+        var builder = RecordBatchBuilder(
+            baseTimestamp: cluster.loop.clock.wallMilliseconds,
+            capacity: capacity
+        )
         (builder.producerID, builder.producerEpoch) = (identity.id, identity.epoch)
         builder.baseSequence = lane.sequence
         for message in lane.waiting.prefix(maxBatchRecords) {

@@ -10,7 +10,7 @@ import Platform
 
 /// Reads committed records from given offsets on, for one response.
 ///
-/// While there are none it waits at all leaders at once, so a waiting request costs no work.
+/// While there are none it waits at all leaders at once, so a waiting request sends nothing.
 struct PartitionReader {
     /// What a read has found besides its records.
     struct Outcome {
