@@ -73,10 +73,10 @@ struct Step {
         if !keys.isEmpty { changes.append(.configure(keys.map { ($0, new.config[$0]) })) }
         let quotas = QuotaKey.allCases.filter { old.quotas[$0] != new.quotas[$0] }
         if !quotas.isEmpty { changes.append(.setQuotas(quotas.map { ($0, new.quotas[$0]) })) }
-        for acl in old.acls.symmetricDifference(new.acls).sorted(by: { $0.sentence < $1.sentence })
-        {
-            changes.append(new.acls.contains(acl) ? .addAcl(acl) : .removeAcl(acl))
-        }
+        // As one loop with a condition, this crashes the optimizer of Swift 6.3.
+        let added = new.acls.subtracting(old.acls).map { ($0.sentence, Change.addAcl($0)) }
+        let removed = old.acls.subtracting(new.acls).map { ($0.sentence, Change.removeAcl($0)) }
+        changes += (added + removed).sorted { $0.0 < $1.0 }.map(\.1)
         if new.hasPassword, !old.hasPassword { changes.append(.setPassword) }
         return changes.map { Step(resource: resource, change: $0, old: old) }
     }
