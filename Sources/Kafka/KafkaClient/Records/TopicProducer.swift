@@ -47,9 +47,6 @@ package final class TopicProducer {
         var retry = RetryWindow()
     }
 
-    /// The uncompressed size; a batch ends with the record that exceeds it, so most topics accept
-    /// the batch.
-    private static let batchBytes = 256 << 10
     /// Kafka reports a topic as unknown while it creates it, and also if it never will.
     private static let creationTimeout = Int64.seconds(2)
 
@@ -63,6 +60,9 @@ package final class TopicProducer {
     package private(set) var appendTime: Int64?
     /// For the batches that are not built yet.
     package var compressor: Compressor
+    /// The uncompressed size; a batch ends with the record that exceeds it, so most topics accept
+    /// the batch.
+    package var batchBytes = 256 << 10
     private let cluster: ClusterClient
     private let topic: String
     private let identity: ProducerIdentity
@@ -153,7 +153,7 @@ package final class TopicProducer {
     private func partition(for message: Message) -> Int32 {
         if let partition = message.partition { return partition }
         if let key = message.key { return Partitioner.partition(of: key, among: partitionCount) }
-        if sticky.bytes >= Self.batchBytes { sticky = ((sticky.partition + 1) % partitionCount, 0) }
+        if sticky.bytes >= batchBytes { sticky = ((sticky.partition + 1) % partitionCount, 0) }
         sticky.bytes += message.value?.count ?? 0
         return sticky.partition
     }
@@ -255,7 +255,7 @@ package final class TopicProducer {
         var capacity = RecordBatch.headerBytes
         for message in lane.waiting.prefix(maxBatchRecords) {
             capacity += 16 + (message.key?.count ?? 0) + (message.value?.count ?? 0)
-            if capacity >= Self.batchBytes + (4 << 10) { break }
+            if capacity >= batchBytes + (4 << 10) { break }
         }
         var builder = RecordBatchBuilder(
             baseTimestamp: cluster.loop.clock.wallMilliseconds,
@@ -270,7 +270,7 @@ package final class TopicProducer {
                 headers: message.headers,
                 timestamp: message.timestamp.map { max($0, RecordBatch.noTimestamp) }
             )
-            if builder.byteCount >= Self.batchBytes { break }
+            if builder.byteCount >= batchBytes { break }
         }
         let batch =
             compressor.codec == .none ? builder.finish() : builder.finish(compressedBy: compressor)

@@ -9,6 +9,8 @@ package struct JSONTokens: Sendable {
     /// An array is followed by its items, and an object by each name and its value.
     package struct Token: Sendable {
         package let kind: Kind
+        /// Whether there is white space between the tokens inside it.
+        package var hasSpace = false
         /// With the brackets or quotes.
         package var range: Range<Int>
         /// The index of the first token that is not inside this one.
@@ -44,6 +46,7 @@ package struct JSONTokens: Sendable {
     package private(set) var all: [Token] = []
     /// The next byte; after a failure, about where it is.
     package private(set) var at = 0
+    private var spaceCount = 0
     private let rules: Rules
 
     package init(_ rules: Rules = Rules()) { self.rules = rules }
@@ -88,6 +91,7 @@ package struct JSONTokens: Sendable {
         }
         at += 1
         var isFirst = true
+        let earlierSpaces = spaceCount
         while !skip(first == "{" ? "}" : "]", bytes) {
             guard isFirst || skip(",", bytes) else { throw .notJSON }
             isFirst = false
@@ -98,7 +102,9 @@ package struct JSONTokens: Sendable {
             }
             try value(bytes, depth: depth + 1)
         }
-        if isListed { (all[index].range, all[index].next) = (start..<at, all.count) }
+        guard isListed else { return }
+        (all[index].range, all[index].next) = (start..<at, all.count)
+        all[index].hasSpace = spaceCount != earlierSpaces
     }
 
     private mutating func skipString(_ bytes: UnsafeRawBufferPointer) throws(Failure) {
@@ -148,6 +154,7 @@ package struct JSONTokens: Sendable {
             let byte = bytes[at]
             guard byte == 0x20 || byte == 9 || byte == 10 || byte == 13 else { return .init(byte) }
             at += 1
+            spaceCount &+= 1
         }
         return nil
     }

@@ -195,7 +195,7 @@ struct RequestJSON: Sendable {
     }
 
     /// Without white space between its tokens.
-    var compact: ByteSlice { JSONTokens.compact(bytes) }
+    var compact: ByteSlice { token.hasSpace ? JSONTokens.compact(bytes) : bytes }
 
     /// Like ``compact``, and with one spelling of each character, so that equal keys are equal bytes.
     var canonical: ByteSlice {

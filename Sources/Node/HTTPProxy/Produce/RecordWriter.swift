@@ -59,6 +59,8 @@ final class RecordWriter {
         }
     }
 
+    /// Near the default of `max.message.bytes`, since a request waits for one batch after the other.
+    private static let batchBytes = 896 << 10
     /// After this, a request sends no further batch.
     private static let timeout = Int64.seconds(30)
 
@@ -104,6 +106,7 @@ final class RecordWriter {
                     in: call.client(for: .produce)
                 )
             }
+        producer.batchBytes = Self.batchBytes
         var outcome = Outcome(places: messages.map { ($0.partition ?? 0, nil) })
         do {
             try await producer.send(messages, until: deadline, oversized: .isLeftOut)
