@@ -60,7 +60,7 @@ struct CutOverTests {
     @Test func `a group's name does not make it count as held back`() {
         let name = "is held back until its outputs are mirrored"
         let working = DeliveryRules(group: name, use: ShareGroupUse(), carriesWholeState: true)
-            .stillWorking()
+            .stillWorking("members")
         expectEqual(Comparison.Findings(differences: [working]).issues, [])
     }
 
