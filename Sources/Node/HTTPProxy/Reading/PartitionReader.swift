@@ -63,6 +63,7 @@ struct PartitionReader {
     ) async throws -> Outcome {
         let deadline = call.now + wait
         var maxWait: Int64 = 0
+        var hasFailed = false
         while true {
             let (before, began) = (positions, call.now)
             var outcome = Outcome()
@@ -70,9 +71,11 @@ struct PartitionReader {
                 try await take(fetched, &outcome, &frame)
             }
             call.node.metrics.delivered.increment(by: renderer.count)
+            // A wait ends with the first response, so only a round without one shows a recovery.
+            hasFailed = outcome.failure != nil || (hasFailed && maxWait > 0)
             let isSkipping = positions != before && call.now < deadline + Self.longestSkip
             guard renderer.count == 0, outcome.outOfRange.isEmpty, !call.departure.isCancelled,
-                isSkipping || call.now < deadline
+                isSkipping || call.now < deadline || (hasFailed && outcome.failure == nil)
             else { return outcome }
             // A leader responds early to a client that is over its quota, and during an election.
             if !isSkipping, maxWait > 0, call.now - began < RetryWindow.backoff {

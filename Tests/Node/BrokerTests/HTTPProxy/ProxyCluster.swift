@@ -53,6 +53,7 @@ struct ProxyCluster {
         _ line: String,
         _ body: String = "",
         at node: NodeID,
+        lastEventID: String? = nil,
         in exchange: ScriptedExchange = ScriptedExchange()
     ) throws -> TaskResult<AdminResponse> {
         let words = line.split { " ?&".contains($0) }.map(String.init)
@@ -65,6 +66,7 @@ struct ProxyCluster {
         (request.contentType, request.body) = (
             "application/vnd.kafka.json.v2+json", Array(body.utf8)
         )
+        request.lastEventID = lastEventID
         let client = ClientIdentity(principal: .anonymous, host: "10.0.0.1", listener: "http")
         let proxy = try unwrap(nodes.machine(node).node).proxy
         return try nodes.machine(node).spawn { [request] in

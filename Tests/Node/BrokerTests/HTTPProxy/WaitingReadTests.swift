@@ -1,4 +1,5 @@
 import Admin
+import ClusterMetadata
 import KafkaProtocol
 import Platform
 import Simulator
@@ -35,5 +36,26 @@ struct WaitingReadTests {
         expectTrue(reads.allSatisfy { $0.value == nil })
         try cluster.produce(1)
         try expectEqual(Set(reads.map { try cluster.nodes.value(of: $0).offsets() }), [[0]])
+    }
+
+    /// The other leader's empty response comes at the end of the wait, and may come first.
+    @Test(arguments: [0, 20, 75, 100, 130, 1_000])
+    func `events report a leader that cannot be read, whatever the wait`(timeout: Int) throws {
+        let cluster = try ProxyCluster(seed: 64)
+        let nodes = cluster.nodes
+        try nodes.createTopic("two", on: [[1], [3]])
+        let id = "\(try unwrap(nodes.machine(1).topic("two")).id).0.0"
+        func listen() throws -> AdminResponse {
+            try nodes.value(
+                of: cluster.begin(
+                    "GET /topics/two/events?timeout=\(timeout)",
+                    at: 1,
+                    lastEventID: id
+                )
+            )
+        }
+        try expectEqual(listen().status, 200)
+        nodes.machine(3).kill()
+        for _ in 0..<3 { try expectEqual(listen().status, 503) }
     }
 }
