@@ -13,12 +13,14 @@ import urllib.parse
 from typing import NamedTuple
 
 import jsonschema
-from confluent_kafka import Consumer, KafkaError, TopicPartition
+from confluent_kafka import Consumer, ConsumerGroupTopicPartitions, KafkaError, TopicPartition
 from confluent_kafka.admin import AdminClient, NewPartitions, NewTopic
 
 import share_groups
 from broker import ROOT, Broker
 from cluster import NotServed, eventually
+from command import Chronik
+from console_api import Caller
 from ports import free_address
 
 DOCUMENT = json.loads((ROOT / "docs/reference/http-openapi.json").read_text())
@@ -317,6 +319,22 @@ class Kafka:
             eventually(functools.partial(are_known, port), f"{topic} has its leaders")
         return topic
 
+    def wait_coordinators(self):
+        """Until the preferred leaders coordinate, since a consumer instance ends with a move."""
+        # The first request about a group creates the topic of offsets.
+        group = ConsumerGroupTopicPartitions("none")
+        self.admin.list_consumer_group_offsets([group])["none"].result(SECONDS)
+
+        def are_preferred(port):
+            response = port.get("/topics/__consumer_offsets/partitions")
+            if response.status != 200:
+                raise NotServed(response.body)
+            return all(one["leader"] == one["replicas"][0]["broker"] for one in response.body)
+
+        for port in self.ports:
+            eventually(functools.partial(are_preferred, port), "the preferred leaders coordinate")
+        return self
+
     def queue(self, name, partitions=1, config=None):
         """A topic, and a share group of the same name that begins at its start."""
         share_groups.configure(self.admin, name, share_groups.EARLIEST | (config or {}))
@@ -367,3 +385,13 @@ class HTTPBroker(Broker):
             connection.request("GET", "/metrics")
             text = connection.getresponse().read().decode()
         return float(re.search(rf"^{re.escape(name)} (\S+)$", text, re.M)[1])
+
+
+def group_plans(node, group, topic, *flags, code=0):
+    """The texts of the plans of `chronik` and the console that reset or delete a group."""
+    chronik, console = Chronik(CHRONIK_BROKERS=node.address), Caller(node.admin_address)
+    for words in ["delete"], ["seek", "--to-start"], ["delete-offsets", "--topic", topic]:
+        done = chronik.run("group", words[0], group, *words[1:], "--dry-run", *flags, code=code)
+        yield done.stdout + done.stderr
+    yield str(console.request("POST", "/api/v1/group/delete", {"group": group, "dry_run": True}))
+    yield str(console.reset(group=group, topic=topic, to="start", dry_run=True))

@@ -14,8 +14,6 @@ from confluent_kafka import Producer, TopicPartition
 import share_groups
 from broker import ROOT
 from cluster import eventually
-from command import Chronik
-from console_api import Caller
 from http_api import (
     DOCUMENT,
     OPERATIONS,
@@ -27,6 +25,7 @@ from http_api import (
     Kafka,
     Port,
     b64,
+    group_plans,
     media_type,
     receipts,
     response_of,
@@ -653,21 +652,11 @@ def test_a_busy_partition_does_not_put_off_the_reset_of_another(port, kafka, top
 
 def test_plans_count_the_jobs_that_http_workers_hold(node, port, kafka, topic):
     port.add(kafka.queue(topic), range(3))
-    jobs, chronik = port.jobs(topic, topic, 2), Chronik(CHRONIK_BROKERS=node.address)
-    console = Caller(node.admin_address)
-
-    def plans():
-        for words in ["delete"], ["seek", "--to-start"], ["delete-offsets", "--topic", topic]:
-            done = chronik.run("group", words[0], topic, *words[1:], "--dry-run")
-            yield done.stdout + done.stderr
-        deletion = {"group": topic, "dry_run": True}
-        yield str(console.request("POST", "/api/v1/group/delete", deletion))
-        yield str(console.reset(group=topic, topic=topic, to="start", dry_run=True))
-
-    for plan in plans():
+    jobs = port.jobs(topic, topic, 2)
+    for plan in group_plans(node, topic, topic):
         assert "Workers on the HTTP port hold 2 jobs" in plan
     port.settle(topic, "accept", jobs).ok()
-    assert not any("HTTP" in plan for plan in plans())
+    assert not any("HTTP" in plan for plan in group_plans(node, topic, topic))
 
 
 def test_http_workers_leave_half_of_the_share_sessions_to_kafkas_consumers(tmp_path):

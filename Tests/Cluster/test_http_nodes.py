@@ -10,7 +10,7 @@ from confluent_kafka.admin import NewTopic
 import http_cluster
 import share_groups
 from cluster import eventually
-from http_api import SECONDS, Events, Instance, options, values
+from http_api import SECONDS, Events, Instance, Kafka, group_plans, options, values
 from http_cluster import balancer, kafka_of, start, start_all
 from ports import free_address
 
@@ -19,7 +19,8 @@ pytestmark = pytest.mark.xdist_group("http-nodes")
 
 @pytest.fixture(scope="module")
 def nodes(tmp_path_factory):
-    with http_cluster.shared(tmp_path_factory.mktemp("http")) as cluster:
+    folder = tmp_path_factory.mktemp("http")
+    with http_cluster.shared(folder, "admin.console.writers=all") as cluster:
         yield start_all(cluster)
 
 
@@ -31,7 +32,7 @@ def port(nodes):
 @pytest.fixture
 def kafka(nodes):
     """Starts the nodes again that the test has killed."""
-    yield kafka_of(nodes)
+    yield kafka_of(nodes).wait_coordinators()
     for node in nodes.others(*nodes.up):
         start(node)
     nodes.wait_ready().wait_healthy()
@@ -123,7 +124,7 @@ def test_events_outlast_a_lost_majority_with_status_200(nodes, port, kafka, topi
 
         eventually(is_reached, what)
 
-    # The survivor may still lead for a moment.
+    # The survivor may still lead some partitions, or all of them for a moment.
     listen_until(lambda: alone.read(topic, offset=1, timeout=0).code == 503, "a plain read fails")
     assert events.once() == [] and events.text.startswith(":")
     for node in others:
@@ -132,6 +133,28 @@ def test_events_outlast_a_lost_majority_with_status_200(nodes, port, kafka, topi
     nodes.wait_healthy()
     port.add(topic, range(3, 6), 3)
     assert sorted(events.values(3)) == [3, 4, 5]
+
+
+def test_plans_say_that_the_locks_of_a_partition_without_a_leader_are_unknown(
+    nodes, port, kafka, topic
+):
+    port.add(kafka.queue(topic), range(3))
+    lone = NewTopic(f"{topic}.lone", 1, replica_assignment=[[nodes.nodes[0].number]])
+    kafka.admin.create_topics([lone])[lone.topic].result(SECONDS)
+    port.add(kafka.wait_leaders(lone.topic, 1), range(3))
+    for name in topic, lone.topic:
+        port.settle(topic, "accept", port.jobs(topic, name, 3)).ok()
+    nodes.nodes[0].kill()
+    survivor = nodes.nodes[1]
+    # A receive needs the partition's leader and the group's coordinator.
+    eventually(lambda: balancer([survivor]).receive(topic, topic).status == 200, "the queue works")
+    deletion, seek, of_other_topic, console_deletion, reset = group_plans(
+        survivor, topic, topic, "--retry-timeout", "3s", code=1
+    )
+    for plan in deletion, console_deletion:
+        assert "unknown whether workers on the HTTP port hold jobs" in plan
+    # These leave the partition without a leader alone.
+    assert "HTTP" not in seek + of_other_topic + reset
 
 
 def test_a_cluster_at_feature_level_5_says_what_it_needs(cluster_factory):
@@ -150,7 +173,8 @@ def test_only_the_node_that_allows_it_admits_anonymous_callers_to_all_nodes(clus
     secured.sasl_address = free_address()
     start(allowing, "http.allow.anonymous=true"), start(plain), start(secured)
     cluster.wait_ready().wait_healthy()
-    port, kafka = balancer([allowing]), kafka_of(cluster)
+    port = balancer([allowing])
+    kafka = Kafka(cluster.bootstrap, [port]).wait_coordinators()
     share_groups.configure(kafka.admin, "workers", share_groups.EARLIEST)
     kafka.admin.create_topics([NewTopic("open", 3, 3)])["open"].result(SECONDS)
     eventually(lambda: {cluster.leader("open", n) for n in range(3)} == set(cluster.nodes),

@@ -54,7 +54,7 @@ def site(tmp_path_factory):
             cluster.bootstrap,
             [balancer([node], password="admin:admin-password") for node in cluster.nodes],
             **{"security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": "PLAIN",
-               "sasl.username": "admin", "sasl.password": "admin-password"})
+               "sasl.username": "admin", "sasl.password": "admin-password"}).wait_coordinators()
         yield types.SimpleNamespace(
             nodes=cluster.nodes, chronik=chronik, kafka=kafka, token=token,
             user=lambda name: balancer(cluster.nodes, password=f"{name}:{name}-password"),

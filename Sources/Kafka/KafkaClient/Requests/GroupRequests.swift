@@ -101,8 +101,13 @@ extension DescribeShareGroupOffsetsResponse.DescribeShareGroupOffsetsResponsePar
 
 /// The warning of a plan that resets or deletes a share group without members.
 package enum LockedJobs {
-    /// `nil` if no job is locked.
-    package static func warning(_ count: Int64) -> String? {
+    /// `nil` if no job is locked; `count` is `nil` if a partition's leader has not reported its locks.
+    package static func warning(_ count: Int64?) -> String? {
+        guard let count else {
+            return
+                "A partition's leader has not responded, so it is unknown whether workers on the "
+                + "HTTP port hold jobs; stop such workers first."
+        }
         guard count > 0 else { return nil }
         return
             "Workers on the HTTP port hold \(count) \(count == 1 ? "job" : "jobs"), which they can then "

@@ -40,6 +40,8 @@ struct PartitionLag: Sendable, Equatable {
     let backlog: Backlog?
     /// In place of ``backlog``, for a share group.
     var share: ShareBacklog?
+    /// The jobs that a share group's workers hold; `nil` if the leader has not reported them.
+    var lockedJobs: Int64? = 0
 
     var endOffset: Offset? { backlog?.endOffset }
     /// The number of offsets in the log from the commit on, whatever they hold.
@@ -74,9 +76,4 @@ extension Sequence<PartitionLag> {
     var maxSeconds: Double? {
         reduce(0) { most, lag in most.flatMap { most in lag.seconds.map { Swift.max(most, $0) } } }
     }
-}
-
-extension GroupLag {
-    /// The jobs that a share group's workers hold, as far as the leaders have reported them.
-    var lockedJobs: Int64 { partitions.reduce(0) { $0 &+ ($1.share?.summary.inFlight ?? 0) } }
 }

@@ -54,14 +54,20 @@ struct ShareBacklogs: Sendable {
         let now = loop.clock.wall.rawValue
         return names.enumerated().map { index, name in
             guard index < summaries.count, case let summary = summaries[index],
-                summary.error == .none, summary.startOffset >= 0
-            else { return PartitionLag(id: name, committedOffset: -1, backlog: nil) }
+                summary.error == .none
+            else {
+                return PartitionLag(id: name, committedOffset: -1, backlog: nil, lockedJobs: nil)
+            }
+            guard summary.startOffset >= 0 else {
+                return PartitionLag(id: name, committedOffset: -1, backlog: nil)
+            }
             let age = summary.lag == 0 ? 0 : summary.oldestTimestamp.map { now - min($0, now) }
             return PartitionLag(
                 id: name,
                 committedOffset: summary.startOffset,
                 backlog: nil,
-                share: ShareBacklog(summary: summary, milliseconds: age)
+                share: ShareBacklog(summary: summary, milliseconds: age),
+                lockedJobs: summary.inFlight
             )
         }
     }

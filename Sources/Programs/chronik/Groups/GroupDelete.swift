@@ -52,15 +52,15 @@ enum GroupDelete: Command {
             .map(\.value).filter { client.failures.passes($0.requireInactive) }
         let found = client.failures.values(
             of: idle.map(\.id),
-            in: try await queries.offsets(of: idle)
+            in: try await queries.positions(of: idle)
         )
-        let rows = found.map { id, offsets -> [Cell] in
+        let rows = found.map { id, positions -> [Cell] in
             [
-                .name(id), .integer(offsets.count),
-                .list(offsets.keys.byTopic.map { .name($0.name) }),
+                .name(id), .integer(positions.offsets.count),
+                .list(positions.offsets.keys.byTopic.map { .name($0.name) }),
             ]
         }
-        let warning = try await ShareGroupQueries(client: client).lockWarning(for: idle)
+        let warning = found.flatMap(\.value.shares.values).lockWarning
         return (found.map(\.key), Table(["group", "offsets", "topics"], rows: rows), warning)
     }
 }

@@ -37,21 +37,20 @@ enum GroupDeleteOffsets: Command {
             guard let group = try await GroupQueries(client: client).describe([id])[id]?.get()
             else { throw ClientError.malformedResponse("no description of group \(id)") }
             try requireUnused(selections, by: group)
-            let offsets = try await offsets(of: group, with: client)
-            let partitions = try selections.flatMap { try choose($0, among: offsets.keys, of: id) }
+            let positions =
+                try await GroupQueries(client: client).positions(of: [group])[id]?.get() ?? .init()
+            let known = Set(positions.offsets.keys).union(positions.shares.keys)
+            let partitions = try selections.flatMap { try choose($0, among: known, of: id) }
                 .distinct.sorted()
             func row(_ partition: TopicPartition) -> [Cell] {
                 [
                     .name(partition.topic), .integer(partition.partition),
-                    .integer(offsets[partition] ?? nil),
+                    .integer(positions.offsets[partition]),
                 ]
             }
             let columns = ["topic", "partition", "offset"]
             let undo = await UndoHint(for: .offsets(groups: [id.wireText]), context)
-            let warning = try await ShareGroupQueries(client: client).lockWarning(
-                for: [group],
-                in: partitions
-            )
+            let warning = partitions.compactMap { positions.shares[$0] }.lockWarning
             let plan = Plan(
                 summary(partitions.count, of: group) + warning + undo.sentence,
                 steps: Table(columns, rows: partitions.map(row))
@@ -89,19 +88,6 @@ enum GroupDeleteOffsets: Command {
             "group \(group.id.wireText) still subscribes to topic \(used.topic)",
             remedy: ErrorCode.groupSubscribedToTopic.remedy
         )
-    }
-
-    /// The group's offsets; a share group may have state in a partition whose start is not known.
-    private static func offsets(
-        of group: GroupInfo,
-        with client: BatchClient
-    ) async throws -> [TopicPartition: Int64?] {
-        guard group.kind == .share else {
-            let found = try await GroupQueries(client: client).committed([group.id])
-            return try found[group.id]?.get().mapValues { Optional($0) } ?? [:]
-        }
-        let found = try await ShareGroupQueries(client: client).progress(of: [group.id])
-        return try found[group.id]?.get().mapValues(\.start) ?? [:]
     }
 
     /// Selects among the known partitions, because a broker would report success for an offset that

@@ -15,6 +15,13 @@ struct GroupQueries {
         var time: Int64?
     }
 
+    struct Positions {
+        /// The committed offsets, or the start offsets of a share group.
+        var offsets: Offsets = [:]
+        /// Also has the partitions of a share group whose start is not known.
+        var shares: ShareGroupQueries.Partitions = [:]
+    }
+
     let client: BatchClient
 
     /// The ids of all groups, sorted; a broker that fails to list its groups is reported.
@@ -89,14 +96,14 @@ struct GroupQueries {
         }
     }
 
-    /// The committed offsets, and of share groups the start offsets.
-    func offsets(
+    func positions(
         of groups: [GroupInfo]
-    ) async throws(ClientError) -> [String: Result<Offsets, ClientError>] {
+    ) async throws(ClientError) -> [String: Result<Positions, ClientError>] {
         let starts = try await ShareGroupQueries(client: client)
             .progress(of: groups.filter { $0.kind == .share }.map(\.id))
-            .mapValues { $0.map { $0.compactMapValues(\.start) } }
+            .mapValues { $0.map { Positions(offsets: $0.compactMapValues(\.start), shares: $0) } }
         return try await committed(groups.filter { $0.kind != .share }.map(\.id))
+            .mapValues { $0.map { Positions(offsets: $0) } }
             .merging(starts) { $1 }
     }
 

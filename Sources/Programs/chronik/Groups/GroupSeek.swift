@@ -53,7 +53,8 @@ enum GroupSeek: Command {
                     remedy: "leave out --share"
                 )
             }
-            let committed = try await groups.offsets(of: group.map { [$0] } ?? [])[id]?.get() ?? [:]
+            let positions = try await groups.positions(of: group.map { [$0] } ?? [])[id]?.get()
+            let committed = positions?.offsets ?? [:]
             let queries = TopicQueries(client: client)
             var partitions = selections.isEmpty ? Array(committed.keys) : []
             for selection in selections {
@@ -71,8 +72,7 @@ enum GroupSeek: Command {
             let undo =
                 committed.isEmpty
                 ? nil : await UndoHint(for: .offsets(groups: [id.wireText]), context)
-            let warning = try await ShareGroupQueries(client: client)
-                .lockWarning(for: group.map { [$0] } ?? [], in: partitions)
+            let warning = partitions.distinct.compactMap { positions?.shares[$0] }.lockWarning
             let plan = Plan(
                 summary + target.dateSentence + warning + (undo?.sentence ?? ""),
                 steps: seek.table

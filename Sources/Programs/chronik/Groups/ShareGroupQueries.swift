@@ -22,6 +22,15 @@ struct ShareFigures {
     var oldestAgeMilliseconds: Int64?
 }
 
+extension Collection<ShareFigures> {
+    /// A sentence for a plan that changes these partitions, if workers may hold jobs; else empty.
+    var lockWarning: String {
+        // A broker that reports no locks has no HTTP port either.
+        let count = contains(where: \.hasFailed) ? nil : compactMap(\.inFlight).reduce(0, +)
+        return LockedJobs.warning(count).map { " \($0)" } ?? ""
+    }
+}
+
 /// Reads and sets the start offsets of share groups.
 struct ShareGroupQueries {
     typealias Partitions = [TopicPartition: ShareFigures]
@@ -76,40 +85,6 @@ struct ShareGroupQueries {
             client.failures.add(error)
         }
         return found
-    }
-
-    /// A sentence for a plan if workers without a membership hold jobs of these groups; else empty.
-    ///
-    /// `partitions` are those that the plan changes, or `nil` for all.
-    func lockWarning(
-        for groups: [GroupInfo],
-        in partitions: [TopicPartition]? = nil
-    ) async throws(ClientError) -> String {
-        let ids = groups.filter { $0.kind == .share }.map(\.id)
-        let changed = partitions.map(Set.init)
-        // The caller has reported the partitions that fail.
-        let results = try await client.ask(about: ids, .coordinator(.group, \.self)) {
-            DescribeShareGroupOffsetsRequest(groups: $0)
-        } entries: { response, _ in
-            response.groups.map { group in
-                let counts = group.topics.flatMap { topic in
-                    topic.partitions.filter {
-                        changed?.contains(
-                            TopicPartition(topic: topic.topicName, partition: $0.partitionIndex)
-                        ) ?? true
-                    }.compactMap(\.lockedJobs)
-                }
-                return BatchClient.Entry(
-                    group.groupId,
-                    counts.reduce(0, +),
-                    group,
-                    "group \(group.groupId)"
-                )
-            }
-        }
-        return LockedJobs.warning(results.values.compactMap { try? $0.get() }.reduce(0, +)).map {
-            " \($0)"
-        } ?? ""
     }
 
     /// Adds the figures that only Chronik's admin port has, or prints a note on why they are missing.

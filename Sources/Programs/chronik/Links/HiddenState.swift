@@ -77,10 +77,14 @@ struct HiddenState {
         guard !ids.isEmpty else { return [] }
         let queries = GroupQueries(client: source)
         let described = try await queries.describe(ids)
-        let offsets = try await queries.offsets(of: ids.compactMap { try? described[$0]?.get() })
+        let positions = try await queries.positions(
+            of: ids.compactMap { try? described[$0]?.get() }
+        )
         return ids.compactMap { id in
             guard described[id]?.error?.code != .groupIdNotFound,
-                (try? offsets[id]?.get())?.keys.contains(where: { topics.contains($0.topic) })
+                (try? positions[id]?.get())?.offsets.keys.contains(where: {
+                    topics.contains($0.topic)
+                })
                     ?? true
             else { return nil }
             return Difference(

@@ -32,7 +32,7 @@ struct GroupDeletion: ConsoleChange {
                 "Delete the \(group.summary.type.rawValue) group \(text) with all its offsets.",
             details: details,
             warnings: [
-                LockedJobs.warning(group.lockedJobs),
+                LockedJobs.warning(group.partitions.total(of: \.lockedJobs)),
                 "A consumer that joins later starts as in a new group, and may skip or repeat "
                     + "records. Offsets in topics that you may not describe are deleted too.",
                 await client.undoSentence(for: .changeGroups([id])),

@@ -56,7 +56,9 @@ struct OffsetReset: ConsoleChange {
         )
         if try parameters.flag("dry_run") {
             let undo = await client.undoSentence(for: .changeGroups([group.summary.id]))
-            forecast = (LockedJobs.warning(group.lockedJobs).map { "\($0) " } ?? "") + undo
+            let changed = Set(steps.map(\.partition))
+            let locks = group.partitions.filter { changed.contains($0.id) }.total(of: \.lockedJobs)
+            forecast = (LockedJobs.warning(locks).map { "\($0) " } ?? "") + undo
         }
     }
 
