@@ -60,7 +60,11 @@ struct SwarmConsumer: SwarmProcess {
     mutating func step(isStalled: Bool) async {
         switch state {
         case .removed(let identity, let until):
-            if rejoinsInBackground { _ = await membership.heartbeat() }
+            // Beyond max.poll.interval.ms, as after skipped days, Java joins only in the next poll.
+            let interval = Int64.milliseconds(Int64(HeartbeatMembership.maxPollInterval))
+            if rejoinsInBackground, site.now <= lastHeartbeat + interval {
+                _ = await membership.heartbeat()
+            }
             await commitAfterRemoval(as: membership.identity ?? identity)
             if site.now >= until { (state, positions) = (.polling, [:]) }
         case .polling:

@@ -104,7 +104,7 @@ struct HeartbeatMembership: SwarmMembership {
     private typealias Reply = (code: Int16, epoch: Int32, assigned: [TopicPartition: KafkaUUID]?)
 
     /// In milliseconds; an application polls again within it, even if a commit times out.
-    private static let maxPollInterval = 5 * SwarmPlan.sessionTimeout
+    static let maxPollInterval = 5 * SwarmPlan.sessionTimeout
 
     private let group: String
     private let library: ClientLibrary
