@@ -19,15 +19,6 @@ final class ClientSessions: LongCallHandler, NodeCallHandler, @unchecked Sendabl
         let caller: NodeCaller
     }
 
-    /// Ends its connection when it is forgotten, since a task serves its fetches until then.
-    private final class RemoteSession {
-        let session: InternalSession
-
-        init(_ session: InternalSession) { self.session = session }
-
-        deinit { session.client.end() }
-    }
-
     /// The requests that neither read nor change a partition or a group.
     private static let descriptions: Set<APIKey?> = [
         .apiVersions, .offsetFetch, .describeGroups, .consumerGroupDescribe, .describeConfigs,
@@ -42,7 +33,7 @@ final class ClientSessions: LongCallHandler, NodeCallHandler, @unchecked Sendabl
     private let log = Logger("broker")
     private let limiter: LogLimiter
     /// Another node's connection keeps no state that it needs here, so it may be forgotten at any time.
-    private var remote = IdleCache<Key, RemoteSession>(limit: 8_192, lifetime: .seconds(60))
+    private var remote = IdleCache<Key, InternalSession>(limit: 8_192, lifetime: .seconds(60))
 
     init(listeners: [ListenerSettings], router: RequestRouter, cluster: ClusterState) {
         self.listeners = listeners
@@ -99,11 +90,7 @@ final class ClientSessions: LongCallHandler, NodeCallHandler, @unchecked Sendabl
             return ByteRope(SessionOutcome.loginRequired.encoded())
         }
         let key = Key(connection: request.connection, caller: request.caller)
-        let known = remote.value(of: key, at: loop.clock.monotonic) {
-            RemoteSession(open(for: request.caller))
-        }
-        defer { withExtendedLifetime(known) {} }
-        let session = known.session
+        let session = remote.value(of: key, at: loop.clock.monotonic) { open(for: request.caller) }
         cancellation.onCancel { [self] in
             remote.remove(key)
             session.client.end()

@@ -43,9 +43,6 @@ final class NodeConnection: BrokerConnection {
             : .remote(node, connection: clients.calls.nextID())
     }
 
-    /// A task serves a session's fetches until the session ends.
-    deinit { if case .local(let session) = route { session.client.end() } }
-
     var isOpen: Bool { !closing.isCancelled }
     var isReusable: Bool { isOpen }
 

@@ -45,26 +45,17 @@ final class ShareSession {
     ) async throws(ClientError) -> [ShareFetchResponse.PartitionData] {
         let version = try connection.version(of: ShareFetchRequest.self)
         let sent = exchange(&accepted, with: [:])
-        var topic = ShareFetchRequest.FetchTopic()
-        topic.topicId = member.topicID
-        topic.partitions = partitions.filter { epoch == 0 || sent[$0] != nil }.map { index in
-            var entry = ShareFetchRequest.FetchPartition()
-            entry.partitionIndex = index
-            entry.acknowledgementBatches = (sent[index] ?? []).map {
-                var batch = ShareFetchRequest.AcknowledgementBatch()
-                (batch.firstOffset, batch.lastOffset) = ($0.lowerBound, $0.upperBound)
-                batch.acknowledgeTypes = [Self.accept]
-                return batch
-            }
-            return entry
-        }
-        var request = ShareFetchRequest()
-        (request.groupId, request.memberId) = (member.group, member.id)
+        var request = ShareFetchRequest(
+            group: member.group,
+            member: member.id,
+            topicID: member.topicID,
+            partitions: partitions.filter { epoch == 0 || sent[$0] != nil },
+            acknowledging: AcknowledgedOffsets(type: Self.accept, offsets: sent)
+        )
         (request.shareSessionEpoch, request.maxWaitMs) = (epoch, waitMilliseconds)
-        (request.minBytes, request.maxBytes) = (1, Self.responseBytes)
+        request.maxBytes = Self.responseBytes
         (request.maxRecords, request.batchSize) = (limit.records, limit.records)
         request.shareAcquireMode = limit.isStrict && version >= 2 ? 1 : 0
-        request.topics = topic.partitions.isEmpty ? [] : [topic]
         do throws(ClientError) {
             let response = try await connection.call(request, version: version)
             let subject = "fetching in share group \(member.group)"
@@ -87,22 +78,13 @@ final class ShareSession {
         guard epoch > 0, connection.isOpen else {
             return count(sent, failure: connection.closedError())
         }
-        var topic = ShareAcknowledgeRequest.AcknowledgeTopic()
-        topic.topicId = member.topicID
-        topic.partitions = sent.sorted { $0.key < $1.key }.map { index, ranges in
-            var entry = ShareAcknowledgeRequest.AcknowledgePartition()
-            entry.partitionIndex = index
-            entry.acknowledgementBatches = ranges.map {
-                var batch = ShareAcknowledgeRequest.AcknowledgementBatch()
-                (batch.firstOffset, batch.lastOffset) = ($0.lowerBound, $0.upperBound)
-                batch.acknowledgeTypes = [Self.accept]
-                return batch
-            }
-            return entry
-        }
-        var request = ShareAcknowledgeRequest()
-        (request.groupId, request.memberId) = (member.group, member.id)
-        (request.shareSessionEpoch, request.topics) = (-1, sent.isEmpty ? [] : [topic])
+        var request = ShareAcknowledgeRequest(
+            group: member.group,
+            member: member.id,
+            topicID: member.topicID,
+            AcknowledgedOffsets(type: Self.accept, offsets: sent)
+        )
+        request.shareSessionEpoch = -1
         do throws(ClientError) {
             let response = try await connection.call(request)
             try ClientError.check(response.errorCode, "accepting", message: response.errorMessage)

@@ -241,20 +241,13 @@ final class JobSessions: @unchecked Sendable {
         from partitions: [TopicPartition],
         in session: Session
     ) -> ShareFetchRequest {
-        var topic = ShareFetchRequest.FetchTopic()
-        topic.topicId = session.topicID
-        topic.partitions = partitions.map {
-            var partition = ShareFetchRequest.FetchPartition()
-            partition.partitionIndex = $0.partition
-            return partition
-        }
-        var fetch = ShareFetchRequest()
-        (fetch.groupId, fetch.memberId, fetch.topics) = (
-            session.group, "\(session.member)", [topic]
+        var fetch = ShareFetchRequest(
+            group: session.group,
+            member: "\(session.member)",
+            topicID: session.topicID,
+            partitions: partitions.map(\.partition)
         )
-        (fetch.minBytes, fetch.maxBytes, fetch.maxWaitMs) = (
-            1, fetchBytes, Int32(request.wait / .milliseconds(1))
-        )
+        (fetch.maxBytes, fetch.maxWaitMs) = (fetchBytes, Int32(request.wait / .milliseconds(1)))
         // Mode 1 acquires no more than that, also within a batch.
         (fetch.maxRecords, fetch.batchSize, fetch.shareAcquireMode) = (
             Int32(request.maxRecords), Int32(request.maxRecords), 1
@@ -361,23 +354,14 @@ final class JobSessions: @unchecked Sendable {
         as outcome: JobOutcome,
         in session: Session
     ) -> ShareAcknowledgeRequest {
-        var topic = ShareAcknowledgeRequest.AcknowledgeTopic()
-        topic.topicId = session.topicID
-        topic.partitions = receipts.grouped(by: \.partition).map { receipts in
-            var partition = ShareAcknowledgeRequest.AcknowledgePartition()
-            partition.partitionIndex = receipts[0].partition
-            partition.acknowledgementBatches = receipts.map(\.offset).sorted().map {
-                var batch = ShareAcknowledgeRequest.AcknowledgementBatch()
-                (batch.firstOffset, batch.lastOffset, batch.acknowledgeTypes) = (
-                    $0, $0, [outcome.type]
-                )
-                return batch
-            }
-            return partition
+        let offsets = Dictionary(grouping: receipts, by: \.partition).mapValues {
+            $0.map(\.offset).sorted().map { $0...$0 }
         }
-        var request = ShareAcknowledgeRequest()
-        (request.groupId, request.memberId, request.topics) = (
-            session.group, "\(session.member)", [topic]
+        var request = ShareAcknowledgeRequest(
+            group: session.group,
+            member: "\(session.member)",
+            topicID: session.topicID,
+            AcknowledgedOffsets(type: outcome.type, offsets: offsets)
         )
         (request.shareSessionEpoch, request.isRenewAck) = (session.epoch, outcome == .renew)
         return request

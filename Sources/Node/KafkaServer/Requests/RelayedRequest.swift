@@ -58,6 +58,9 @@ package final class InternalSession {
         self.router = router
     }
 
+    /// A task serves the session's fetches until its connection ends.
+    deinit { client.end() }
+
     /// Returns `nil`, with nothing done, if a quota still holds the request back after `quotaTimeout`.
     package func serve(_ frame: ByteSlice, quotaTimeout: Int64) async -> RequestOutcome? {
         var reader = ByteReader(frame)

@@ -1,6 +1,7 @@
 import Admin
 import ClusterMetadata
 import ControlPlane
+import KafkaClient
 import KafkaMessages
 import KafkaProtocol
 import NodeCore
@@ -44,18 +45,11 @@ struct RecordFetcher {
         let positions = Dictionary(wanted.map { ($0.index, $0.position) }) { first, _ in first }
         let share = min(max(Self.fetchBytes / wanted.count, 64 << 10), 1 << 20)
         return await client.askLeaders(of: wanted.map(\.index), in: topic) { leader, indexes in
-            var asked = FetchRequest.FetchTopic()
-            asked.topic = topic.name
-            asked.partitions = indexes.map { index in
-                var partition = FetchRequest.FetchPartition()
-                (partition.partition, partition.fetchOffset) = (
-                    index, positions[index]?.rawValue ?? 0
-                )
-                partition.partitionMaxBytes = Int32(share)
-                return partition
+            let offsets = indexes.map {
+                (TopicPartition(topic: topic.name, partition: $0), positions[$0]?.rawValue ?? 0)
             }
-            var request = FetchRequest()
-            (request.topics, request.isolationLevel) = ([asked], isReadCommitted ? 1 : 0)
+            var request = FetchRequest(offsets, partitionBytes: Int32(share))
+            request.isolationLevel = isReadCommitted ? 1 : 0
             // The records exist, so the fetch waits only for memory or the object store.
             (request.minBytes, request.maxWaitMs, request.maxBytes) = (
                 1, waits ? 500 : 0, Int32(Self.fetchBytes)
