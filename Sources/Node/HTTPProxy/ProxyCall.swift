@@ -101,10 +101,10 @@ final class ProxyCall: @unchecked Sendable {
 
     /// Any thread may call it; `held` is what the request has already.
     func reserve(_ bytes: Int, besides held: Int = 0) throws {
-        guard bytes + held <= node.memory.limit else {
+        guard bytes + held <= node.memory.requestLimit else {
             throw ProxyError(
                 .tooLarge,
-                "the request needs more than the HTTP port's \(node.memory.limit) bytes of memory; send less, or raise memory.bytes"
+                "the request needs more than the HTTP port's \(node.memory.requestLimit) bytes of memory; send less, or raise memory.bytes"
             )
         }
         guard exchange.reserve(bytes) else { throw ProxyError.noMemory }

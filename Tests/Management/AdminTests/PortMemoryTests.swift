@@ -14,13 +14,25 @@ struct `The memory of the HTTP port` {
         func close() { closed.store(true, ordering: .relaxed) }
     }
 
-    private let memory = PortMemory(limit: 100)
+    /// Requests may take 100 bytes of it.
+    private let memory = PortMemory(limit: 103)
     private let clock = ScriptedClock()
 
     private func lease(_ bytes: Int) -> PortMemory.Lease {
         let lease = PortMemory.Lease(of: memory, clock: clock)
         expectTrue(lease.grow(by: bytes))
         return lease
+    }
+
+    @Test func `has space for new connections while requests fill it`() {
+        let memory = PortMemory(limit: 64 << 20)
+        let bodies = PortMemory.Lease(of: memory, clock: clock)
+        while bodies.grow(by: 1 << 10) {}
+        let connections = (0..<100).map { _ in PortMemory.Lease(of: memory, clock: clock) }
+        for connection in connections { connection.resize(to: 18 << 10) }
+        withExtendedLifetime((bodies, connections)) {
+            expectTrue((62 << 20...memory.limit).contains(memory.usedBytes), "\(memory.usedBytes)")
+        }
     }
 
     @Test func `is counted for as long as a lease exists`() {

@@ -33,8 +33,8 @@ package final class PortMemory: Sendable {
         /// False if the bytes do not fit, or the lease's connection was closed for others.
         package func grow(by bytes: Int) -> Bool {
             memory.state.withLock { state in
-                guard let held = state.held[id], bytes <= memory.limit - held,
-                    state.shrink(to: memory.limit - bytes, for: id, clock)
+                guard let held = state.held[id], bytes <= memory.requestLimit - held,
+                    state.shrink(to: memory.requestLimit - bytes, for: id, clock)
                 else { return false }
                 state.set(id, to: held + bytes)
                 return true
@@ -115,6 +115,9 @@ package final class PortMemory: Sendable {
     private let state = Mutex(State())
 
     package init(limit: Int) { self.limit = limit }
+
+    /// The rest is for new connections, which are accepted also when requests have filled it.
+    package var requestLimit: Int { limit - limit / 32 }
 
     package var usedBytes: Int { state.withLock { $0.used } }
 }
