@@ -308,31 +308,25 @@ class Kafka:
         self.admin.create_partitions([NewPartitions(topic, partitions)])[topic].result(SECONDS)
         self.wait_leaders(topic, partitions)
 
-    def wait_leaders(self, topic, partitions):
-        def are_known(port):
+    def wait_leaders(self, topic, partitions=None):
+        """Until the preferred leaders lead, since locks and consumer instances end with a move."""
+
+        def are_preferred(port):
             response = port.get(f"/topics/{topic}/partitions")
             if response.status != 200:
                 raise NotServed(response.body)
-            return sum(one["leader"] >= 0 for one in response.body) == partitions
+            led = sum(one["leader"] == one["replicas"][0]["broker"] for one in response.body)
+            return led == (partitions or len(response.body))
 
         for port in self.ports:
-            eventually(functools.partial(are_known, port), f"{topic} has its leaders")
+            eventually(functools.partial(are_preferred, port), f"{topic} has its leaders")
         return topic
 
     def wait_coordinators(self):
-        """Until the preferred leaders coordinate, since a consumer instance ends with a move."""
         # The first request about a group creates the topic of offsets.
         group = ConsumerGroupTopicPartitions("none")
         self.admin.list_consumer_group_offsets([group])["none"].result(SECONDS)
-
-        def are_preferred(port):
-            response = port.get("/topics/__consumer_offsets/partitions")
-            if response.status != 200:
-                raise NotServed(response.body)
-            return all(one["leader"] == one["replicas"][0]["broker"] for one in response.body)
-
-        for port in self.ports:
-            eventually(functools.partial(are_preferred, port), "the preferred leaders coordinate")
+        self.wait_leaders("__consumer_offsets")
         return self
 
     def queue(self, name, partitions=1, config=None):

@@ -139,22 +139,23 @@ def test_plans_say_that_the_locks_of_a_partition_without_a_leader_are_unknown(
     nodes, port, kafka, topic
 ):
     port.add(kafka.queue(topic), range(3))
-    lone = NewTopic(f"{topic}.lone", 1, replica_assignment=[[nodes.nodes[0].number]])
+    port.settle(topic, "accept", port.jobs(topic, topic, 3)).ok()
+    group = kafka.admin.describe_consumer_groups([topic])[topic].result(SECONDS)
+    survivor = nodes.node(group.coordinator.id)
+    victim, *_ = nodes.others(survivor, nodes.wait_leader(topic))
+    lone = NewTopic(f"{topic}.lone", 1, replica_assignment=[[victim.number]])
     kafka.admin.create_topics([lone])[lone.topic].result(SECONDS)
     port.add(kafka.wait_leaders(lone.topic, 1), range(3))
-    for name in topic, lone.topic:
-        port.settle(topic, "accept", port.jobs(topic, name, 3)).ok()
-    nodes.nodes[0].kill()
-    survivor = nodes.nodes[1]
-    # A receive needs the partition's leader and the group's coordinator.
-    eventually(lambda: balancer([survivor]).receive(topic, topic).status == 200, "the queue works")
-    deletion, seek, of_other_topic, console_deletion, reset = group_plans(
-        survivor, topic, topic, "--retry-timeout", "3s", code=1
+    port.settle(topic, "accept", port.jobs(topic, lone.topic, 3)).ok()
+    victim.kill()
+    deletion, seek, of_one_topic, console_deletion, reset = group_plans(
+        survivor, topic, topic, "--retry-timeout", "1s", code=1
     )
     for plan in deletion, console_deletion:
         assert "unknown whether workers on the HTTP port hold jobs" in plan
     # These leave the partition without a leader alone.
-    assert "HTTP" not in seek + of_other_topic + reset
+    for plan in seek, of_one_topic, reset:
+        assert "can be undone" in plan and "HTTP" not in plan
 
 
 def test_a_cluster_at_feature_level_5_says_what_it_needs(cluster_factory):
