@@ -115,7 +115,6 @@ final class ClientSessions: LongCallHandler, NodeCallHandler, @unchecked Sendabl
             return ByteSlice(ForwardedRequest.loginRequired)
         }
         let session = open(for: caller)
-        defer { session.client.end() }
         guard case .response(let bytes) = await serve(request.frame, in: session, quotaTimeout: 0),
             bytes.count <= PeerCalls.Limits().maxPayloadBytes
         else { return ByteSlice() }
