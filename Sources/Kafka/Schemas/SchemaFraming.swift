@@ -66,6 +66,21 @@ package enum SchemaIdentifier: Sendable, Hashable {
     }
 }
 
+/// The key or the value of a record.
+///
+/// The raw value begins the names of its options and JSON members.
+package enum RecordPart: String, CaseIterable, Sendable {
+    case key, value
+
+    /// The header that may name the part's schema.
+    package var schemaHeader: String {
+        self == .key ? FramedPayload.keyHeader : FramedPayload.valueHeader
+    }
+
+    /// The subject that is named after the topic.
+    package func subject(of topic: String) -> String { "\(topic)-\(rawValue)" }
+}
+
 /// A record's key or value, split into the schema's identifier and what `Schema.decode` takes.
 package struct FramedPayload: Sendable, Equatable {
     package static let keyHeader = "__key_schema_id"

@@ -40,8 +40,3 @@ enum RecordFormat: String, CaseIterable, Sendable {
         }
     }
 }
-
-/// The key or the value of a record.
-enum RecordPart: String, Sendable {
-    case key, value
-}

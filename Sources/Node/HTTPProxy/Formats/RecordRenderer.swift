@@ -234,9 +234,7 @@ final class RecordRenderer: @unchecked Sendable {
     }
 
     private func schemaHeader(_ part: RecordPart, of record: Record) -> ByteSlice? {
-        record.headers.last {
-            $0.key == (part == .key ? FramedPayload.keyHeader : FramedPayload.valueHeader)
-        }?.value
+        record.headers.last { $0.key == part.schemaHeader }?.value
     }
 
     private func schemaName(_ part: RecordPart, of record: Record, _ topic: String) -> SchemaName? {
@@ -245,7 +243,7 @@ final class RecordRenderer: @unchecked Sendable {
                 SchemaIdentifier(prefixOf: $0)
             })
         else { return nil }
-        return SchemaName(identifier: identifier, subject: "\(topic)-\(part.rawValue)")
+        return SchemaName(identifier: identifier, subject: part.subject(of: topic))
     }
 }
 

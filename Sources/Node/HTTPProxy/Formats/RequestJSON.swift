@@ -165,6 +165,9 @@ struct RequestJSON: Sendable {
         return number
     }
 
+    /// A partition, or the id or the version of a schema.
+    func int32() throws(ProxyError) -> Int32 { Int32(try integer(in: 0...Int64(Int32.max))) }
+
     /// In milliseconds since 1970.
     func time() throws(ProxyError) -> Int64 {
         guard let milliseconds = UTCText.milliseconds(iso8601: word), milliseconds >= 0 else {

@@ -64,7 +64,7 @@ struct ProduceV2: Sendable {
         _ type: SchemaType,
         of part: RecordPart
     ) throws -> PartEncoder.SchemaSource {
-        if let id { return .id(Int32(try id.integer(in: 0...Int64(Int32.max)))) }
+        if let id { return .id(try id.int32()) }
         if let text { return .text(try text.text(), type) }
         let name = part.rawValue
         throw ProxyError(
@@ -84,7 +84,7 @@ struct ProduceV2: Sendable {
                     key: try keys.encode(record["key"]),
                     value: try values.encode(record["value"])
                 )
-                message.partition = try record["partition"]?.partitionIndex()
+                message.partition = try record["partition"]?.int32()
                 // A schema's defaults can make a record larger than its JSON.
                 bytes += (message.key?.count ?? 0) + (message.value?.count ?? 0)
                 guard bytes <= ProxyLimits.bodyBytes else {
@@ -146,7 +146,7 @@ struct ProduceV2: Sendable {
         let encoder = try await PartEncoder(
             part,
             by: source,
-            in: "\(topic.name)-\(part.rawValue)",
+            in: part.subject(of: topic.name),
             for: call
         )
         try encoder.require(format)
@@ -182,11 +182,5 @@ struct ProduceV2: Sendable {
         }
         response.body = text + "," + response.body.dropFirst()
         return response
-    }
-}
-
-extension RequestJSON {
-    func partitionIndex() throws(ProxyError) -> Int32 {
-        Int32(try integer(in: 0...Int64(Int32.max)))
     }
 }

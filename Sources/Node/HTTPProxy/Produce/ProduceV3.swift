@@ -36,13 +36,10 @@ struct ProduceV3: Sendable {
             (self.name, data, subject) = (name, json["data"], try json["subject"]?.text())
             format = try json["type"]?.choice()
             strategy = try json["subject_name_strategy"]?.choice() ?? .topic
-            let numbers = 0...Int64(Int32.max)
             var sources: [PartEncoder.SchemaSource] = []
-            if let id = json["schema_id"] {
-                sources.append(.id(Int32(try id.integer(in: numbers))))
-            }
+            if let id = json["schema_id"] { sources.append(.id(try id.int32())) }
             if let version = json["schema_version"] {
-                sources.append(.version(Int32(try version.integer(in: numbers))))
+                sources.append(.version(try version.int32()))
             }
             if let text = json["schema"] {
                 guard let type = format?.schemaType else {
@@ -73,7 +70,7 @@ struct ProduceV3: Sendable {
 
         private func subject(_ topic: String, _ call: ProxyCall) async throws -> String {
             if let subject { return subject }
-            guard strategy != .topic else { return "\(topic)-\(name.rawValue)" }
+            guard strategy != .topic else { return name.subject(of: topic) }
             var record: String?
             switch source {
             case .text(let text, let type):
@@ -101,7 +98,7 @@ struct ProduceV3: Sendable {
     init(_ body: RequestJSON) throws {
         try body.allow(["partition_id", "headers", "key", "value", "timestamp"])
         guard !body.isEmpty else { throw body.invalid("an object with a key or a value") }
-        message.partition = try body["partition_id"]?.partitionIndex()
+        message.partition = try body["partition_id"]?.int32()
         for header in try body["headers"]?.list(atMost: Self.maxHeaders, of: "a header") ?? [] {
             try header.allow(["name", "value"])
             message.headers.append(

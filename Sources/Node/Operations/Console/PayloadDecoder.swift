@@ -37,13 +37,11 @@ struct PayloadDecoder: Sendable {
         }
     }
 
-    enum Part: String { case key, value }
-
     /// Identifies a schema per part, because the key's and the value's subjects may have the same
     /// id in different contexts.
     struct Name: Hashable, Sendable {
         let identifier: SchemaIdentifier
-        let part: Part
+        let part: RecordPart
     }
 
     static let maxSchemas = 64
@@ -58,7 +56,7 @@ struct PayloadDecoder: Sendable {
     private(set) var wanted: [Name] = []
     var formats: (key: PayloadFormat, value: PayloadFormat) = (.auto, .auto)
 
-    private func format(of part: Part) -> PayloadFormat {
+    private func format(of part: RecordPart) -> PayloadFormat {
         part == .key ? formats.key : formats.value
     }
 
@@ -73,7 +71,7 @@ struct PayloadDecoder: Sendable {
     }
 
     /// Notes the schema that these bytes need, unless it is known.
-    mutating func prepare(_ part: Part, _ bytes: ByteSlice?, header: ByteSlice?) {
+    mutating func prepare(_ part: RecordPart, _ bytes: ByteSlice?, header: ByteSlice?) {
         guard format(of: part).usesRegistry,
             let identifier = Self.identifier(bytes, header: header),
             case let name = Name(identifier: identifier, part: part), known[name] == nil,
@@ -87,7 +85,7 @@ struct PayloadDecoder: Sendable {
         wanted.removeAll { $0 == name }
     }
 
-    func decode(_ part: Part, _ bytes: ByteSlice?, header: ByteSlice?) -> Outcome {
+    func decode(_ part: RecordPart, _ bytes: ByteSlice?, header: ByteSlice?) -> Outcome {
         guard let bytes else { return .plain }
         let format = format(of: part)
         if format.usesRegistry, let identifier = Self.identifier(bytes, header: header) {
@@ -106,7 +104,7 @@ struct PayloadDecoder: Sendable {
 
     /// The text to show for a listed record, if it is neither the bytes nor a schema's JSON.
     func display(
-        _ part: Part,
+        _ part: RecordPart,
         _ bytes: ByteSlice,
         _ outcome: Outcome
     ) -> (text: String, format: PayloadFormat)? {
@@ -123,7 +121,7 @@ struct PayloadDecoder: Sendable {
     }
 
     private func decode(
-        _ part: Part,
+        _ part: RecordPart,
         _ bytes: ByteSlice,
         header: ByteSlice?,
         by identifier: SchemaIdentifier

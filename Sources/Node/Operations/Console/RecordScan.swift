@@ -263,7 +263,7 @@ struct RecordScan: Sendable {
             return bytes.map { Self.json(of: $0, limit: limit) } ?? .null
         }
         func payload(
-            _ name: PayloadDecoder.Part,
+            _ name: RecordPart,
             _ bytes: ByteSlice?,
             _ outcome: PayloadDecoder.Outcome
         ) -> JSONValue {
@@ -301,7 +301,7 @@ struct RecordScan: Sendable {
     }
 
     private mutating func decode(
-        _ part: PayloadDecoder.Part,
+        _ part: RecordPart,
         _ bytes: ByteSlice?,
         header: ByteSlice?
     ) -> PayloadDecoder.Outcome {

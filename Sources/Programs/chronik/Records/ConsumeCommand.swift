@@ -2,6 +2,7 @@ import Arguments
 import KafkaClient
 import KafkaProtocol
 import Platform
+import Schemas
 
 /// `chronik consume`: prints the records of topics.
 enum ConsumeCommand: Command {

@@ -5,6 +5,7 @@ import KafkaClient
 import KafkaProtocol
 import Platform
 import SchemaRegistry
+import Schemas
 
 /// `chronik produce`: a record for each line of standard input.
 enum ProduceCommand: Command {

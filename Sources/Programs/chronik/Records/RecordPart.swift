@@ -3,16 +3,6 @@ import KafkaClient
 import KafkaProtocol
 import Schemas
 
-/// The key or the value.
-///
-/// The raw value begins the names of its options and JSON members.
-enum RecordPart: String, CaseIterable, Sendable {
-    case key, value
-
-    /// The header that may name the part's schema.
-    var schemaHeader: String { self == .key ? FramedPayload.keyHeader : FramedPayload.valueHeader }
-}
-
 extension Record {
     subscript(part: RecordPart) -> ByteSlice? {
         get { part == .key ? key : value }

@@ -3,6 +3,7 @@ import Bytes
 import KafkaProtocol
 import Platform
 import RecordText
+import Schemas
 
 /// `chronik consume` with a filter: chooses the records to print, and says what it has looked at.
 struct RecordSearch {

@@ -3,6 +3,7 @@ import Authentication
 import Bytes
 import KafkaProtocol
 import Platform
+import Schemas
 
 /// A format string for records, such as `%p:%o %k=%v\n`.
 struct RecordTemplate: Equatable, Sendable {
