@@ -394,6 +394,15 @@ def test_a_record_that_does_not_decode_blocks_no_reader(port, kafka, topic, form
         assert ["value_error" in record for record in records] == [True, True, False]
 
 
+def test_no_events_id_covers_a_record_that_did_not_fit_the_response(port, kafka, topic):
+    events = Events(port, kafka.create(topic, 2), max_bytes=1_000)
+    port.add(topic, ["small", "small", "x" * 2_000, "x" * 2_000], 2)
+    assert [record["value"] for _, record in events.once()] == ["small", "small"]
+    ids = re.findall(r"^id: [^.]+\.(.+)\ndata", events.text, re.MULTILINE)
+    assert ids in (["1.0", "1.1"], ["0.1", "1.1"])
+    assert events.values(2) == ["x" * 2_000] * 2
+
+
 def test_a_read_keeps_to_max_bytes_but_returns_at_least_one_record(port, kafka, topic):
     port.add(kafka.create(topic), ["x" * 1_000] * 10)
     for most, offsets in (1, [3]), (2_500, [3, 4]):

@@ -29,6 +29,8 @@ final class RecordRenderer: @unchecked Sendable {
             in output: inout [UInt8]
         ) -> Bool
         mutating func close(in output: inout [UInt8])
+        /// Forgets the record that was last opened, which does not fit the response.
+        mutating func takeBack()
     }
 
     /// Whether records may be left for a later request.
@@ -137,14 +139,14 @@ final class RecordRenderer: @unchecked Sendable {
                 }
                 return progress
             }
-            let (mark, frame) = (output.count, progress.frame)
+            let mark = output.count
             if progress.frame.open(record, of: partition, in: &output) {
                 write(record, of: partition, hasDetails: F.hasDetails)
                 progress.frame.close(in: &output)
                 guard count == 0 || output.count <= maxBytes, reserveOutput() || urgency == .locked
                 else {
                     output.removeLast(output.count - mark)
-                    progress.frame = frame
+                    progress.frame.takeBack()
                     if count == 0 { throw ProxyError.noMemory }
                     return progress
                 }
@@ -261,4 +263,6 @@ extension RecordRenderer.Frame {
     }
 
     mutating func close(in output: inout [UInt8]) { output.append(UInt8(ascii: "}")) }
+
+    mutating func takeBack() {}
 }

@@ -74,6 +74,8 @@ final class JobSessions: @unchecked Sendable {
                 "\"delivery_count\":\(range.deliveryCount),\"lock_ms\":\(lockMilliseconds),".utf8
             return true
         }
+
+        mutating func takeBack() { receipts.removeLast() }
     }
 
     static let lockEnded = ProxyError(

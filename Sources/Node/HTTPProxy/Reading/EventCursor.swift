@@ -13,6 +13,8 @@ struct EventCursor: RecordRenderer.Frame {
     private let topic: String
     private let topicID: KafkaUUID
     private var offsets: [Int64]
+    /// What the last record has replaced in `offsets`.
+    private var replaced: (index: Int, offset: Int64)?
 
     init(_ topic: MetadataImage.Topic) throws(ProxyError) {
         guard topic.partitions.count <= Self.maxPartitions else {
@@ -76,10 +78,15 @@ struct EventCursor: RecordRenderer.Frame {
         of partition: TopicPartition,
         in output: inout [UInt8]
     ) -> Bool {
-        offsets[Int(partition.partition)] = record.offset.rawValue + 1
+        let index = Int(partition.partition)
+        replaced = (index, exchange(&offsets[index], with: record.offset.rawValue + 1))
         output += "id: \(id)\ndata: {".utf8
         return true
     }
 
     mutating func close(in output: inout [UInt8]) { output += "}\n\n".utf8 }
+
+    mutating func takeBack() {
+        if let (index, offset) = replaced.take() { offsets[index] = offset }
+    }
 }
