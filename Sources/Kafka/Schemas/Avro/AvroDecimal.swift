@@ -32,14 +32,14 @@ struct AvroDecimal {
     }
 
     /// `nil` without bytes, or if the number is too long.
-    init?(bytes: ArraySlice<UInt8>, scale: Int) {
+    init?(bytes: some Collection<UInt8>, scale: Int, maxBytes: Int = maxPrintedBytes) {
         guard let first = bytes.first else { return nil }
         let isNegative = first >= 0x80
         let sign: UInt8 = isNegative ? 0xff : 0
         let significant = bytes.drop { $0 == sign }
         let hasSign = significant.first.map { ($0 >= 0x80) == isNegative } == true
-        guard significant.count + (hasSign ? 0 : 1) <= Self.maxPrintedBytes else { return nil }
-        let magnitude = isNegative ? Self.negated([sign] + significant) : Array(significant)
+        guard significant.count + (hasSign ? 0 : 1) <= maxBytes else { return nil }
+        let magnitude = isNegative ? Self.negated([sign] + Array(significant)) : Array(significant)
         let digits = Self.convert(magnitude, from: 256, to: 10)
         self.init(isNegative: isNegative, digits: digits, scale: scale)
     }

@@ -104,10 +104,19 @@ struct AvroSchema: SchemaFormat {
         _ payload: ArraySlice<UInt8>,
         limits: SchemaLimits
     ) throws(SchemaError) -> DecodedPayload {
-        var decoder = AvroDecoder(payload, definitions: definitions, limits: limits)
-        var decoded = DecodedPayload(json: try decoder.decodeAll(root))
-        decoded.times = decoder.times
-        return decoded
+        try payload.withUnsafeBytes { bytes in
+            Result { () throws(SchemaError) -> DecodedPayload in
+                var decoder = AvroDecoder(
+                    AvroInput(bytes),
+                    definitions: definitions,
+                    budget: Budget(limits)
+                )
+                var decoded = DecodedPayload(json: try decoder.json(of: root))
+                try decoder.input.expectEnd()
+                decoded.times = decoder.times
+                return decoded
+            }
+        }.get()
     }
 
     func encode(

@@ -1,25 +1,17 @@
 import JSONParsing
 
-/// A number in decoded JSON whose logical type makes it a date or a time.
-struct AvroTime: Sendable, Equatable {
-    private enum Kind { case date, timeOfDay, instant, localTime }
+/// The meaning that a logical type of dates or times gives to a number.
+struct AvroTimeUnit: Sendable, Equatable {
+    enum Kind { case date, timeOfDay, instant, localTime }
 
     /// A schema may give a type any number of attributes, and they are searched for each value.
     private static let searchedProperties = 16
 
-    /// The range of the number's digits in the JSON's UTF-8.
-    let range: Range<Int>
-    private let value: Int64
-    private let kind: Kind
-    private let unitsPerSecond: Int64
+    let kind: Kind
+    let unitsPerSecond: Int64
 
     /// `nil` for other logical types, and for one that does not fit the primitive type.
-    init?(
-        _ value: Int64,
-        of type: AvroType.Primitive,
-        _ properties: AvroProperties,
-        at range: Range<Int>
-    ) {
+    init?(of type: AvroType.Primitive, _ properties: AvroProperties) {
         let name = properties.prefix(Self.searchedProperties).first { $0.name == "logicalType" }
         guard let name = name?.value.stringValue else { return nil }
         switch (name, type) {
@@ -34,11 +26,19 @@ struct AvroTime: Sendable, Equatable {
         case ("local-timestamp-nanos", .long): (kind, unitsPerSecond) = (.localTime, 1_000_000_000)
         default: return nil
         }
-        (self.value, self.range) = (value, range)
     }
+}
+
+/// A number in decoded JSON whose logical type makes it a date or a time.
+struct AvroTime: Sendable, Equatable {
+    let value: Int64
+    let unit: AvroTimeUnit
+    /// The range of the number's digits in the JSON's UTF-8.
+    let range: Range<Int>
 
     /// In ISO 8601; `nil` outside the years 1 to 9999, or for a time of day outside a day.
     var text: String? {
+        let (kind, unitsPerSecond) = (unit.kind, unit.unitsPerSecond)
         // A date is an `int` of days, so this cannot overflow.
         let units = kind == .date ? value * 86_400 : value
         var (seconds, rest) = units.quotientAndRemainder(dividingBy: unitsPerSecond)

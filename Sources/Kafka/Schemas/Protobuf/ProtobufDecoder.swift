@@ -16,24 +16,18 @@ package enum ProtobufSpelling: Sendable {
 struct ProtobufDecoder {
     /// The occurrences of each field, in the order of the payload.
     private typealias Values = [UInt32: [Value]]
-
-    private enum Value {
-        case bits(UInt64)
-        case bytes(ByteSlice)
-
-        var bits: UInt64 { if case .bits(let bits) = self { bits } else { 0 } }
-        var bytes: ByteSlice { if case .bytes(let bytes) = self { bytes } else { ByteSlice() } }
-    }
+    typealias Value = ProtobufInput.Occurrence
 
     private let types: ProtobufTypes
     private let spelling: ProtobufSpelling
-    private var budget: Budget
+    private var input = ProtobufInput()
+    private(set) var budget: Budget
     private(set) var json = ""
-    private(set) var omittedFields = 0
 
-    init(types: ProtobufTypes, spelling: ProtobufSpelling, limits: SchemaLimits) {
-        (self.types, self.spelling) = (types, spelling)
-        budget = Budget(limits)
+    var omittedFields: Int { input.omittedFields }
+
+    init(types: ProtobufTypes, spelling: ProtobufSpelling, budget: Budget) {
+        (self.types, self.spelling, self.budget) = (types, spelling, budget)
     }
 
     /// A message that occurs several times is the concatenation of its `parts`.
@@ -74,87 +68,21 @@ struct ProtobufDecoder {
         }
     }
 
-    /// Skips unknown fields and those of another wire type, as every Protobuf reader does.
     private mutating func read(
         _ message: ProtobufMessage,
         from parts: [ByteSlice]
     ) throws(SchemaError) -> Values {
-        var values: Values = [:]
-        var chosen: [String: UInt32] = [:]
-        for part in parts {
-            var reader = ProtobufReader(part, keepsGroups: true)
-            while let next = try wire({ () throws(ProtobufError) in try reader.next() }) {
-                try budget.spend()
-                // A group's bytes are scanned again at each level.
-                if case .group(let bytes) = next.value { try budget.spend(bytes.count / 16) }
-                guard let field = message.fields[next.number] else {
-                    omittedFields += 1
-                    continue
-                }
-                switch (next.value, field.kind.wireType) {
-                case (.varint(let bits), .varint), (.fixed64(let bits), .fixed64):
-                    values[field.number, default: []].append(.bits(bits))
-                case (.fixed32(let bits), .fixed32):
-                    values[field.number, default: []].append(.bits(UInt64(bits)))
-                case (.bytes(let bytes), .bytes), (.group(let bytes), .groupStart):
-                    values[field.number, default: []].append(.bytes(bytes))
-                case (.bytes(let bytes), let type) where field.isRepeated && field.kind.isNumeric:
-                    try unpack(bytes, type, into: &values[field.number, default: []])
-                default:
-                    omittedFields += 1
-                    continue
-                }
-                if let oneof = field.oneof,
-                    let earlier = chosen.updateValue(field.number, forKey: oneof),
-                    earlier != field.number
-                {
-                    values[earlier] = nil
-                }
-            }
-        }
-        if let missing = message.required.first(where: { values[$0.number] == nil }) {
-            throw .data("the required field \(missing.name) is missing")
-        }
+        input.occurrences = parts.map { Value(bytes: $0) }
+        let found = try input.read(message, from: parts.indices, &budget)
+        var values = Dictionary(grouping: input.occurrences[found], by: \.number)
         // The encoder refuses Base64 that looks like a number. Such bytes are negative, so one more
         // byte of ones keeps their value.
         if message.isDecimal, let bytes = values[1]?.last?.bytes.array,
             looksLikeNumber(Base64.standard.encode(bytes))
         {
-            values[1] = [.bytes(ByteSlice([0xff] + bytes))]
+            values[1] = [Value(bytes: ByteSlice([0xff] + bytes))]
         }
         return values
-    }
-
-    private mutating func unpack(
-        _ bytes: ByteSlice,
-        _ type: ProtobufKind.WireType,
-        into values: inout [Value]
-    ) throws(SchemaError) {
-        var reader = ProtobufReader(bytes)
-        while !reader.isAtEnd {
-            try budget.spend()
-            let bits = try wire { () throws(ProtobufError) -> UInt64 in
-                switch type {
-                case .fixed32: UInt64(try reader.littleEndian() as UInt32)
-                case .fixed64: try reader.littleEndian()
-                default: try reader.varint()
-                }
-            }
-            values.append(.bits(bits))
-        }
-    }
-
-    private func wire<T>(_ read: () throws(ProtobufError) -> T) throws(SchemaError) -> T {
-        do {
-            return try read()
-        } catch {
-            switch error {
-            case .truncated: throw .data("the payload ends within a field")
-            case .overlongVarint: throw .data("a varint has more than 64 bits")
-            case .unmatchedGroup: throw .data("a group is not closed, or is nested too deeply")
-            default: throw .data("a field has an invalid tag")
-            }
-        }
     }
 
     private mutating func write(
@@ -170,7 +98,7 @@ struct ProtobufDecoder {
             {
                 try budget.spend()
                 if field.isImplicit || field.isRepeated {
-                    values[number] = field.isRepeated ? [] : [.bits(0)]
+                    values[number] = field.isRepeated ? [] : [Value()]
                 }
             }
         }
@@ -195,7 +123,7 @@ struct ProtobufDecoder {
         }
     }
 
-    private mutating func write(
+    mutating func write(
         _ field: ProtobufMember,
         _ values: [Value],
         depth: Int
@@ -229,7 +157,7 @@ struct ProtobufDecoder {
         var indices: [[UInt8]: Int] = [:]
         for bytes in entries.map(\.bytes) {
             let found = try read(entry, from: [bytes])
-            let last = found[key.number]?.last ?? .bits(0)
+            let last = found[key.number]?.last ?? Value()
             let name = key.kind == .string ? try text(last.bytes) : key.kind.text(of: last.bits)
             guard !name.utf8.contains(0) else { throw .data("a map's key has a zero byte") }
             let position = indices[Array(name.utf8)] ?? members.count
@@ -250,12 +178,12 @@ struct ProtobufDecoder {
     }
 
     /// The last of several values wins; without any, the zero value is written.
-    private mutating func write(
+    mutating func write(
         one field: ProtobufMember,
         _ values: [Value],
         depth: Int
     ) throws(SchemaError) {
-        let last = values.last ?? .bits(0)
+        let last = values.last ?? Value()
         switch field.kind {
         case .message, .group:
             try write(types.message(of: field), from: values.map(\.bytes), depth: depth)
@@ -334,7 +262,7 @@ struct ProtobufDecoder {
 
 extension ProtobufKind {
     /// Readers of a 32-bit type ignore the upper half of a varint.
-    fileprivate func truncated(_ bits: UInt64) -> UInt64 {
+    func truncated(_ bits: UInt64) -> UInt64 {
         switch self {
         case .int32, .uint32, .sint32, .enum: bits & 0xffff_ffff
         default: bits

@@ -32,9 +32,14 @@ struct ProtobufIndexes: Sendable {
     var first: String? { names[[0]] }
 
     /// The message by the schema's own count, then that by the other, each if there is one.
-    ///
-    /// The indexes are zigzag varints after their count; a count of 0 stands for the first message.
     func messages(selectedBy reader: inout ProtobufReader) throws(SchemaError) -> [String] {
+        let path = try Self.path(in: &reader)
+        let (own, other) = (names[path], namesByOtherCount[path])
+        return [own, other == own ? nil : other].compactMap { $0 }
+    }
+
+    /// The indexes are zigzag varints after their count; a count of 0 stands for the first message.
+    static func path(in reader: inout ProtobufReader) throws(SchemaError) -> [Int] {
         func number() throws(SchemaError) -> Int {
             guard let zigzag = try? reader.varint(), zigzag & 1 == 0 else {
                 throw .data("the payload does not begin with message indexes")
@@ -45,8 +50,7 @@ struct ProtobufIndexes: Sendable {
         var path = count == 0 ? [0] : []
         // No file has this many levels.
         while path.count < min(count, 100) { path.append(try number()) }
-        let (own, other) = (names[path], namesByOtherCount[path])
-        return [own, other == own ? nil : other].compactMap { $0 }
+        return path
     }
 
     /// `name` may lack the package.

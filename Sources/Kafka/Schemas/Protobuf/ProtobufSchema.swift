@@ -27,7 +27,7 @@ struct ProtobufSchema: SchemaFormat {
     /// A `FileDescriptorProto`, with the messages in the order of their indexes.
     private let descriptor: [UInt8]
     private let references: [SchemaReference]
-    private let types: ProtobufTypes
+    let types: ProtobufTypes
     /// The fields of the top-level messages that are in no oneof.
     private let topLevelFields: Set<PropertyName>
 
@@ -181,7 +181,7 @@ struct ProtobufSchema: SchemaFormat {
         var reader = ProtobufReader(payload.withUnsafeBytes { ByteSlice(copying: $0) })
         let messages = try indexes.messages(selectedBy: &reader).compactMap { types.messages[$0] }
         func decode(as message: ProtobufMessage) throws(SchemaError) -> DecodedPayload {
-            var decoder = ProtobufDecoder(types: types, spelling: spelling, limits: limits)
+            var decoder = ProtobufDecoder(types: types, spelling: spelling, budget: Budget(limits))
             try decoder.write(message, from: [reader.rest], depth: 1)
             var decoded = DecodedPayload(json: decoder.json, messageName: message.name)
             decoded.omittedFields = decoder.omittedFields
@@ -195,6 +195,17 @@ struct ProtobufSchema: SchemaFormat {
             if let exact = try? decode(as: message), exact.omittedFields == 0 { return exact }
         }
         return try decode(as: first)
+    }
+
+    /// The message as which `decode` reads a payload.
+    func messageName(of payload: UnsafeRawBufferPointer) throws(SchemaError) -> String {
+        var reader = ProtobufReader(ByteSlice(borrowing: payload))
+        let names = try indexes.messages(selectedBy: &reader)
+        guard let first = names.first else {
+            throw .data("the message indexes select no message of the schema")
+        }
+        guard names.count > 1 else { return first }
+        return (try? decode(Array(payload)[...], limits: .standard))?.messageName ?? first
     }
 
     func encode(

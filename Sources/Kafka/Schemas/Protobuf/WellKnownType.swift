@@ -66,6 +66,9 @@ struct ProtobufTime {
     var seconds: Int64
     var nanos: Int64
 
+    /// The years 1 to 9999.
+    static let timestampSeconds: ClosedRange<Int64> = -62_135_596_800...253_402_300_799
+
     private static let billion: Int64 = 1_000_000_000
     /// From 0001-01-01 to 1970-01-01.
     private static let epochDays: Int64 = 719_162
@@ -92,7 +95,7 @@ struct ProtobufTime {
 
     /// `nil` outside the years 1 to 9999.
     var timestamp: String? {
-        guard (-62_135_596_800...253_402_300_799).contains(seconds),
+        guard Self.timestampSeconds.contains(seconds),
             (0..<Self.billion).contains(nanos)
         else { return nil }
         let elapsed = seconds + Self.epochDays * 86400

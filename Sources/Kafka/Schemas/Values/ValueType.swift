@@ -38,6 +38,16 @@ package struct ValueType: Sendable, Equatable {
     package let shape: Shape
 
     package init(id: Int, shape: Shape) { (self.id, self.shape) = (id, shape) }
+
+    /// The names of the fields that lead to a node within this one.
+    func path(to node: Int) -> [String] {
+        switch shape {
+        case .leaf: []
+        case .list(let inner), .map(_, let inner): inner.path(to: node)
+        case .record(let fields):
+            fields.last { $0.type.id <= node }.map { [$0.name] + $0.type.path(to: node) } ?? []
+        }
+    }
 }
 
 /// A field of a record.
