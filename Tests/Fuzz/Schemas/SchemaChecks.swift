@@ -61,8 +61,42 @@ enum SchemaChecks {
         require(reader !== writer || reads, "a schema cannot read itself: \(found)")
     }
 
+    /// What can be printed can be read as typed values, unless a limit stops it.
+    private static func readValues(
+        _ payload: UnsafeRawBufferPointer,
+        _ schema: Schema,
+        isValid: Bool
+    ) {
+        for typeLimits in [ValueTypeLimits(), ValueTypeLimits(leaves: 4, depth: 2)] {
+            do {
+                let reader = try ValueReader(
+                    schema,
+                    variant: schema.variant(of: payload),
+                    typeLimits: typeLimits,
+                    limits: limits
+                )
+                var nextID = 0
+                let leaves = CheckingSink.leaves(
+                    of: reader.type,
+                    nextID: &nextID,
+                    depth: typeLimits.depth
+                )
+                require(leaves <= typeLimits.leaves, "the type has \(leaves) leaves")
+                var sink = CheckingSink(reader.type)
+                _ = try reader.read(payload, into: &sink)
+                require(sink.isComplete, "the events end within the value")
+            } catch {
+                let isExpected =
+                    error.kind == .limitExceeded || error.reason.hasPrefix("expected an object")
+                require(!isValid || isExpected, "a valid payload has no typed values: \(error)")
+            }
+        }
+    }
+
     static func decode(_ payload: ArraySlice<UInt8>, with schema: Schema) {
-        guard let decoded = try? schema.decode(payload, limits: limits) else { return }
+        let decoded = try? schema.decode(payload, limits: limits)
+        payload.withUnsafeBytes { readValues($0, schema, isValid: decoded != nil) }
+        guard let decoded else { return }
         do {
             let again = try schema.encode(
                 json: Array(decoded.json.utf8),
