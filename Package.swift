@@ -158,6 +158,8 @@ let package = Package(
         module("HTTP", in: .base, ["Platform", "CCurl"]),
         module("S3", in: .storage, ["HTTP", "CExpat", "Cryptography", "JSONParsing"]),
         module("OIDC", in: .security, ["Authentication", "HTTP", "CJOSE", "JSONParsing"]),
+        module("Parquet", in: .storage, ["Compression"]),
+        module("TableRows", in: .storage, ["Parquet", "KafkaProtocol", "Schemas"]),
         module("LogStorage", in: .storage, ["KafkaProtocol"]),
         module("ReplicaPlanning", in: .kafka, ["KafkaProtocol"]),
         module(
@@ -406,7 +408,7 @@ func keepOnly(_ names: Set<String>) {
 /// Those outside the data path save the tests more time than they take to compile.
 let alwaysOptimized = dataPath.union([
     "Simulator", "ReplicaPlanning", "Arguments", "JSONParsing", "HTTP", "Security", "YAML",
-    "RecordText",
+    "RecordText", "Parquet", "TableRows",
 ])
 
 // Only the Makefile sets these variables, so a package that embeds the library meets no unsafe flags.
