@@ -1,6 +1,7 @@
 /// Which of a schema's types a payload has: a Protobuf message, or the one type of other formats.
 package struct ValueVariant: Sendable, Hashable {
-    let messageName: String?
+    /// The full name of the Protobuf message.
+    package let messageName: String?
 }
 
 /// How much of a payload the events of a reading held.
