@@ -83,6 +83,16 @@ struct AvroTypedValueTests {
         expectContains(schema.values([0, 0]), "error: 1 bytes follow the value")
     }
 
+    @Test(arguments: [UInt8(0), 39])
+    func `a repeated key is found in a large map`(repeated: UInt8) throws {
+        let schema = try avro(#"{"type":"map","values":"null"}"#)
+        var keys: [UInt8] = []
+        for key in UInt8(65)..<105 { keys += [2, key] }
+        let again: [UInt8] = [2, 65 + repeated, 0]
+        expectContains(schema.values([80] + keys + [0]), "'h' null ] )")
+        expectContains(schema.values([82] + keys + again), "is repeated")
+    }
+
     @Test func `a type that doubles at each level keeps to the limits`() throws {
         var text = record("R0", [#""int""#])
         for level in 1...50 { text = record("R\(level)", [text, #""R\#(level - 1)""#]) }
@@ -207,6 +217,8 @@ struct ProtobufTypedValueTests {
         let schema = try proto("message A {} message B { google.protobuf.Struct s = 1; }")
         try expectEqual(schema.reader(of: [0]).type.text, "()")
         try expectEqual(schema.reader(of: [2, 2]).type.text, "(s: json)")
+        try expectEqual(schema.messageIndexes(of: nil), [0])
+        try expectEqual(schema.messageIndexes(of: "B"), [2, 2])
         expectEqual(schema.values([2, 2, 0x0a, 0]), "( '{}' )")
         expectEqual(
             schema.values([2, 4]),

@@ -1,3 +1,5 @@
+import Bytes
+
 /// Turns Avro's binary encoding into the events of a `ValueSink`.
 struct AvroValueReader {
     typealias Plan = ValuePlan<AvroMapping.Step>
@@ -8,8 +10,6 @@ struct AvroValueReader {
 
     private(set) var input: AvroInput
     private let definitions: [AvroDefinition]
-    /// The keys of the maps that are being read, the innermost last.
-    private var keys: [UnsafeRawBufferPointer] = []
 
     init(_ payload: UnsafeRawBufferPointer, definitions: [AvroDefinition]) {
         (input, self.definitions) = (AvroInput(payload), definitions)
@@ -103,25 +103,22 @@ struct AvroValueReader {
         _ reading: inout ValueReading,
         into sink: inout some ValueSink
     ) throws(SchemaError) {
-        let start = keys.count
-        var remaining: UInt64 = 0
+        var (keys, position, remaining) = (MapKeys(), 0, UInt64(0))
         sink.begin(plan.id)
         while try input.hasItem(&remaining) {
             let key = try input.string()
-            sink.item(keys.count - start, plan.id)
+            guard keys.insert(key) else {
+                try reading.visit(plan.id)
+                throw .data(
+                    "the map's key \(excerpt(String(decoding: key, as: UTF8.self))) is repeated"
+                )
+            }
+            sink.item(position, plan.id)
             sink.bytes(key, plan.children[0].id)
-            keys.append(key)
             try read(plan.children[1], &reading, into: &sink)
+            position += 1
         }
-        try reading.visit(plan.id)
-        if keys.count == start { try reading.budget.spend(plan.leaves - 1) }
-        keys[start...].sort { $0.lexicographicallyPrecedes($1) }
-        for next in keys.indices.dropFirst(start + 1) where keys[next - 1].elementsEqual(keys[next])
-        {
-            let key = excerpt(String(decoding: keys[next], as: UTF8.self))
-            throw .data("the map's key \(key) is repeated")
-        }
-        keys.removeSubrange(start...)
+        if position == 0 { try reading.budget.spend(plan.leaves - 1) }
         sink.end(plan.id)
     }
 
@@ -203,5 +200,32 @@ struct AvroValueReader {
             }
             sink.bytes(UnsafeRawBufferPointer(text), node)
         }
+    }
+}
+
+/// The keys of one map; the first of them need no allocation.
+private struct MapKeys {
+    private struct Key: Hashable {
+        var bytes = UnsafeRawBufferPointer(start: nil, count: 0)
+
+        static func == (a: Key, b: Key) -> Bool {
+            ByteSlice(borrowing: a.bytes) == ByteSlice(borrowing: b.bytes)
+        }
+
+        func hash(into hasher: inout Hasher) { hasher.combine(bytes: bytes) }
+    }
+
+    private var first = InlineArray<32, Key>(repeating: Key())
+    private var firstCount = 0
+    private var others: Set<Key> = []
+
+    /// False if the map has the key already.
+    mutating func insert(_ bytes: UnsafeRawBufferPointer) -> Bool {
+        let key = Key(bytes: bytes)
+        for index in 0..<firstCount where first[index] == key { return false }
+        guard firstCount < first.count else { return others.insert(key).inserted }
+        first[firstCount] = key
+        firstCount += 1
+        return true
     }
 }

@@ -106,6 +106,13 @@ package struct ValueReader: Sendable {
 }
 
 extension Schema {
+    /// The indexes that select a Protobuf message, by default the first; empty for other formats.
+    package func messageIndexes(of name: String?) throws(SchemaError) -> [UInt8] {
+        guard let protobuf = parsed as? ProtobufSchema else { return [] }
+        guard let name = name ?? recordName else { throw .data("the schema has no message") }
+        return try protobuf.indexes.message(named: name).indexes
+    }
+
     /// The variant of what follows the schema's id.
     ///
     /// It reads only Protobuf's message indexes, unless writers count them in two ways.
