@@ -3,9 +3,6 @@ import Compression
 
 /// The levels and values of one column that are not yet in a page.
 struct PageBuffer {
-    /// Level 1 needs less than half the memory of zstd's default, and is Arrow's default too.
-    private static let compressor = Compressor(.zstd, level: 1)
-
     private let width: Int?
     private let maxDefinitionLevel: UInt8
     private let maxRepetitionLevel: UInt8
@@ -43,8 +40,12 @@ struct PageBuffer {
     }
 
     /// Compresses the entries into a data page of version 1, and describes it.
-    func page(of column: ParquetColumn) -> (bytes: ByteSlice, summary: ChunkSummary) {
+    func page(
+        of column: ParquetColumn,
+        compressor: Compressor
+    ) -> (bytes: ByteSlice, summary: ChunkSummary) {
         var body: [UInt8] = []
+        body.reserveCapacity(byteCount + 32)
         body.appendLevels(repetitionLevels, max: maxRepetitionLevel)
         body.appendLevels(definitionLevels, max: maxDefinitionLevel)
         if column.type == .boolean {
@@ -55,7 +56,7 @@ struct PageBuffer {
         let page = ParquetPage(
             entries: definitionLevels.count,
             uncompressedBytes: body.count,
-            compressed: body.withUnsafeBytes(Self.compressor.compress)
+            compressed: body.withUnsafeBytes(compressor.compress)
         )
         let bytes = page.encoded
         let summary = ChunkSummary(

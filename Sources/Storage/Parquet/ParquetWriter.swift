@@ -1,4 +1,5 @@
 import Bytes
+import Compression
 
 /// Builds one file in memory, from rows that the caller has split into columns.
 ///
@@ -31,7 +32,7 @@ package struct ParquetWriter {
     /// The most memory that this file takes until ``finish(rows:)`` has returned, with its copy.
     ///
     /// Compressing a page and writing a footer take more for a moment, which files can share:
-    /// ``scratchBytes(schema:pageBytes:)``.
+    /// ``scratchBytes(schema:pageBytes:rowBytes:)``.
     package var memoryBytes: Int {
         fixedMemoryBytes + pageMemoryBytes + Self.memoryBytes(buffering: bufferedBytes)
     }
@@ -45,8 +46,23 @@ package struct ParquetWriter {
     }
 
     /// The larger of zstd's context with a page's three copies, and of a footer.
-    package static func scratchBytes(schema: ParquetSchema, pageBytes: Int) -> Int {
-        max(min(pageBytes * 12 + 32_768, 600 << 10) + pageBytes * 4, schema.footerBytes)
+    ///
+    /// A page exceeds `pageBytes` by up to the largest row, which has `rowBytes`.
+    package static func scratchBytes(schema: ParquetSchema, pageBytes: Int, rowBytes: Int) -> Int {
+        let largestPage = pageBytes + rowBytes
+        // The context has hash tables, and buffers for a block of at most 128 KiB.
+        let tables = min(32 * largestPage, compression(of: pageBytes).tableBytes)
+        let context = tables + 4 * min(largestPage, 128 << 10) + (32 << 10)
+        return max(context + 4 * largestPage, schema.footerBytes)
+    }
+
+    /// Without dictionaries, only zstd finds repeated values; it finds more with larger tables.
+    private static func compression(of pageBytes: Int) -> (level: Int32, tableBytes: Int) {
+        switch pageBytes {
+        case ..<(128 << 10): (1, 192 << 10)
+        case ..<(512 << 10): (3, 768 << 10)
+        default: (6, 3 << 20)
+        }
     }
 
     /// Appends a value in its column's ``PhysicalType``, without a length; text must be UTF-8.
@@ -86,7 +102,8 @@ package struct ParquetWriter {
 
     private mutating func compress(_ index: Int) {
         let column = schema.columns[index]
-        let page = buffers[index].page(of: column)
+        let compressor = Compressor(.zstd, level: Self.compression(of: pageBytes).level)
+        let page = buffers[index].page(of: column, compressor: compressor)
         columns[index].append(page.bytes, page.summary, in: column)
         bufferedBytes -= buffers[index].byteCount
         pageMemoryBytes += page.bytes.count * 9 / 4 + 128

@@ -4,14 +4,17 @@ struct ColumnNames {
     static let maxBytes = 128
 
     /// The partition field's name, and the metadata columns of Iceberg and of ClickHouse.
-    static let reservedInRow = [
+    private static let reservedInRow = [
         "kafka_timestamp_day", "_file", "_pos", "_deleted", "_spec_id", "_partition", "_row_id",
         "_last_updated_sequence_number", "_path", "_size", "_time",
     ]
 
     private var taken: Set<String>
 
-    init(taken: [String]) { self.taken = Set(taken.map { $0.lowercased() }) }
+    init(taken: [String], isRow: Bool) {
+        // ClickHouse refuses a table in which a struct has a field named `null`.
+        self.taken = Set(taken.map { $0.lowercased() } + (isRow ? Self.reservedInRow : ["null"]))
+    }
 
     /// Returns a column's name for each of `wanted`.
     ///

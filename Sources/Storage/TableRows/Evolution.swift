@@ -46,8 +46,7 @@ struct Evolution {
         }
         // Former names are free at once, so that two fields can swap theirs.
         let kept = existing.indices.filter { index in !renamed.contains { $0.index == index } }
-        let reserved = pathBytes == 0 ? ColumnNames.reservedInRow : []
-        var names = ColumnNames(taken: kept.map { existing[$0].name } + reserved)
+        var names = ColumnNames(taken: kept.map { existing[$0].name }, isRow: pathBytes == 0)
         let assigned = names.assign(renamed.map(\.name) + added.map(\.name))
         for (rename, name) in zip(renamed, assigned) {
             let growth = name.utf8.count - result[rename.index].name.utf8.count
@@ -114,9 +113,8 @@ struct Evolution {
         in origin: inout FieldOrigin,
         reserving extra: Int = 0
     ) -> Bool {
-        guard !origin.otherNames.contains(key) else { return true }
         var grown = origin
-        grown.otherNames.append(key)
+        if !grown.otherNames.contains(key) { grown.otherNames.append(key) }
         let textBytes = size.textBytes + grown.formerNameBytes - origin.formerNameBytes
         guard grown.otherNames.count <= FieldOrigin.maxOtherNames,
             textBytes + extra <= TableColumns.maxTextBytes
@@ -176,7 +174,7 @@ private struct NewColumn {
             if leaf == .json { jsonFields.append(id) }
             content = .primitive(ParquetType(leaf))
         case .record(let fields):
-            var names = ColumnNames(taken: [])
+            var names = ColumnNames(taken: [], isRow: false)
             let named = zip(fields, names.assign(fields.map(\.name)))
             content = .structure(named.map { column(for: $0, named: $1) })
         case .list(let item): content = .list(element: column(for: item, named: "element"))

@@ -45,7 +45,7 @@ struct FieldOrigin: Sendable, Equatable {
         text.utf8.reduce(0xcbf2_9ce4_8422_2325) { ($0 ^ UInt64($1)) &* 0x100_0000_01b3 }
     }
 
-    /// `[id, owner, 1 if shared, number, named by, name, other names...]`
+    /// The stored form: id, owner, 1 if shared, number, named by, name, and the other names.
     func json(id: Int) -> JSONValue {
         let numbers = [id, Int(owner), isShared ? 1 : 0, Int(number), Int(namedBy)]
         return .array(numbers.map { .integer($0) } + ([name] + otherNames).map(JSONValue.string))

@@ -47,13 +47,13 @@ package final class RowWriter: @unchecked Sendable {
     }
 
     private let limits: Limits
-    private let pageBytes: Int
     private let decoder = RecordDecoder()
     private var cursor: BatchCursor?
     private var converter: ValueConverter
     private var files: [DayFile] = []
     /// Fixed by the first row.
     private var schema: ParquetSchema?
+    private var pageBytes = 0
     private var columnsBytes = 0
     /// The largest so far, since the decoder keeps its buffer.
     private var decompressedBytes = 0
@@ -66,7 +66,6 @@ package final class RowWriter: @unchecked Sendable {
 
     package init(columns: TableColumns, values: Values, limits: Limits) {
         self.limits = limits
-        pageBytes = min(max(limits.memoryBytes / 64, 8 << 10), 1 << 20)
         converter = ValueConverter(
             columns: columns,
             values: values,
@@ -150,6 +149,9 @@ package final class RowWriter: @unchecked Sendable {
     private func fixSchema() -> ParquetSchema {
         let schema = ParquetSchema(columns.fields)
         self.schema = schema
+        // Many columns share the memory, so large pages would only reserve more of it for zstd.
+        let share = limits.memoryBytes / max(64, schema.columns.count / 4)
+        pageBytes = min(max(share, 8 << 10), 1 << 20)
         // The fields, their origins, and the paths and footer elements of the Parquet schema.
         columnsBytes = 256 * schema.columns.count + 3 * columns.size.textBytes
         return schema
@@ -157,8 +159,12 @@ package final class RowWriter: @unchecked Sendable {
 
     private func memoryBytes(withRowOf rowBytes: Int) -> Int {
         guard let schema else { return converter.memoryBytes }
-        let largestPage = pageBytes + max(largestRowBytes, rowBytes)
-        var bytes = ParquetWriter.scratchBytes(schema: schema, pageBytes: largestPage)
+        let largest = max(largestRowBytes, rowBytes)
+        var bytes = ParquetWriter.scratchBytes(
+            schema: schema,
+            pageBytes: pageBytes,
+            rowBytes: largest
+        )
         bytes +=
             columnsBytes + converter.memoryBytes + ParquetWriter.memoryBytes(buffering: rowBytes)
         bytes += min(decompressedBytes, limits.memoryBytes / 4)

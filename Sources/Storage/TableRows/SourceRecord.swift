@@ -6,7 +6,7 @@ import Schemas
 
 /// A record within the uncompressed bytes of its batch, which must outlive it.
 struct SourceRecord {
-    /// The years 1900 to 2299 in milliseconds, which is what ClickHouse can show.
+    /// The years 1900 to 2299 in milliseconds, which is the range that ClickHouse documents.
     private static let shownTimes: Range<Int64> = -2_208_988_800_000..<10_413_792_000_000
     private static let dayMilliseconds: Int64 = 86_400_000
 

@@ -54,7 +54,8 @@ package struct TableColumns: Sendable, Equatable {
             fieldOrigins[id] = origin
         }
         jsonFields = Set(json.compactMap { $0.integerValue.map(Int.init) })
-        guard Set(ids).isSuperset(of: jsonFields.union(fieldOrigins.keys)), size.isWithinLimits
+        let typedIDs = Set(ids).subtracting(Self.initial.allIDs)
+        guard typedIDs.isSuperset(of: jsonFields.union(fieldOrigins.keys)), size.isWithinLimits
         else { throw MalformedColumns("the columns exceed the limits, or their origins differ") }
     }
 

@@ -53,9 +53,9 @@ struct ValueConverter {
         self.maxParsedBytes = maxParsedBytes
         guard case .latest(let lookup, let messageName) = values else { return }
         provide(lookup, for: nil)
-        guard case .found(let schema) = lookup, schema.type == .protobuf else { return }
+        guard case .found(let schema) = lookup else { return }
         do {
-            indexes = try schema.encode(json: Array("{}".utf8), messageName: messageName)
+            indexes = try schema.messageIndexes(of: messageName)
         } catch {
             provide(.missing(reason: "\(error)"), for: nil)
         }
@@ -202,7 +202,7 @@ struct ValueConverter {
 
 extension RecordSource {
     fileprivate init(_ schema: Schema, variant: ValueVariant, identifier: SchemaIdentifier?) {
-        let name = schema.recordName ?? ""
+        let name = variant.messageName ?? schema.recordName ?? ""
         // Avro resolves records by their names without the namespace.
         let compared = schema.type == .avro ? name.split(separator: ".").last ?? "" : name[...]
         let id: Int32? = if case .id(let id) = identifier { id } else { nil }
