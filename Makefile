@@ -24,7 +24,7 @@ CORE_TESTS := TestSupportTests BytesTests RaftTests WriteAheadLogTests KafkaProt
 CORE := ^($(subst $() ,|,$(CORE_TESTS)))\.
 # Tests of whole nodes, groups and logs, on simulated machines or real disks; all others are unit tests.
 INTEGRATION := ^(Broker|ClusterSimulation|LogStorage|Mirroring|ObjectStorage|RaftHost|RaftRuntime|RaftSimulation|RaftTransport|Simulator)Tests\.
-FUZZ_TARGETS := requests batches groups log segments frames sasl tokens stores schemas registry text proxy
+FUZZ_TARGETS := requests batches groups log segments frames sasl tokens stores schemas registry text proxy tables
 FUZZ_SECONDS ?= 30
 MUTATIONS ?= 500
 # Any three consecutive seeds include both schedulings.
