@@ -160,6 +160,7 @@ let package = Package(
         module("OIDC", in: .security, ["Authentication", "HTTP", "CJOSE", "JSONParsing"]),
         module("Parquet", in: .storage, ["Compression"]),
         module("TableRows", in: .storage, ["Parquet", "KafkaProtocol", "Schemas"]),
+        module("Iceberg", in: .storage, ["TableRows"]),
         module("LogStorage", in: .storage, ["KafkaProtocol"]),
         module("ReplicaPlanning", in: .kafka, ["KafkaProtocol"]),
         module(
@@ -195,14 +196,15 @@ let package = Package(
         module("RecordAPIs", in: .node, ["KafkaServer", "ControlPlane"]),
         module("ClientWorkarounds", in: .node, ["RecordAPIs", "Coordination", "KafkaClient"]),
         module("NodeClient", in: .node, ["RecordAPIs", "KafkaClient"]),
-        module("HTTPProxy", in: .node, ["NodeClient", "Registry", "Coordination", "RecordText"]),
+        module("HTTPProxy", in: .node, ["Tables", "Coordination", "RecordText"]),
+        module("Tables", in: .node, ["NodeClient", "Registry", "Iceberg"]),
         module("KafkaAPIs", in: .node, ["ClientMetrics", "ClientWorkarounds", "Balancing"]),
         module(
             "Operations",
             in: .node,
             [
                 "Registry", "ClientMetrics", "Undo", "NodeClient", "WriteCaching", "Balancing",
-                "RecordText",
+                "RecordText", "Tables",
             ]
         ),
         module(

@@ -55,7 +55,7 @@ extension MetadataImage {
         case .brokerSnapshot(let broker): put(broker)
         case .recovery, .topic, .partition, .partitionState, .topicConfig, .brokerConfig,
             .removeTopic,
-            .policy, .link, .undo, .balancer, .delegationToken,
+            .policy, .link, .undo, .balancer, .delegationToken, .table,
             .epochFloor,
             .producerIDs, .leaderships, .assignment, .counters, .removedTopics, .snapshot,
             .featureLevel, .entityConfig, .bucketClaim, .bucketGenerations, .restore, .security,

@@ -8,7 +8,7 @@ package enum BucketCommand: Sendable, Equatable, BinaryCodable {
     /// Once the cluster has a claim, this command can only mark that claim as written.
     case claim(BucketClaim)
     case beginRestore(BucketClaim, ClusterRestore)
-    /// `brokerConfig`, `entityConfig`, `security`, `policy` and `link` records; others are refused.
+    /// Records of configurations, security, policies, links and tables; others are refused.
     case restoreConfigs([MetadataRecord])
     /// The topics keep their saved configurations, but their replicas are placed again.
     case restoreTopics([MetadataCommand.TopicCreation])

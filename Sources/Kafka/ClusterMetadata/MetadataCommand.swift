@@ -46,6 +46,8 @@ package struct MetadataCommand: Sendable, Equatable {
         case undo(UndoCommand)
         /// Needs ``FeatureLevel/level5``.
         case delegationToken(DelegationTokenCommand)
+        /// Needs ``FeatureLevel/level6``.
+        case table(TableCommand)
     }
 
     package var request: Request

@@ -107,6 +107,7 @@ extension MetadataCommand.Request: BinaryCodable {
         Case(150, Self.delegationToken) {
             if case .delegationToken(let command) = $0 { command } else { nil }
         },
+        Case(170, Self.table) { if case .table(let command) = $0 { command } else { nil } },
     ])
 }
 

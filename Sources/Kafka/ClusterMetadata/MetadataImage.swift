@@ -101,6 +101,7 @@ package struct MetadataImage: Sendable {
     package private(set) var restore: ClusterRestore?
     package private(set) var recovery = RecoveryState()
     package internal(set) var balancer = BalancerState()
+    package private(set) var tables = TableState()
     private var removedNames = RemovedTopicNames()
 
     static let rememberedRemovals = 4_096
@@ -241,6 +242,7 @@ package struct MetadataImage: Sendable {
         case .policy(let record): policies.replay(record)
         case .link(let record): replayLink(record)
         case .undo(let record): replayUndo(record)
+        case .table(let record): tables.replay(record)
         case .snapshot: return
         }
     }
@@ -276,7 +278,7 @@ package struct MetadataImage: Sendable {
             }
             keptByName[act.topic] = ids.isEmpty ? nil : ids
         case .compaction(_, let copy): copySources[copy] = isPresent ? act.topicID : nil
-        case .recordDeletion, .mirrorStart, .retention: return
+        case .recordDeletion, .mirrorStart, .retention, .tableDeletion: return
         }
     }
 
@@ -356,6 +358,7 @@ package struct MetadataImage: Sendable {
         releaseName(of: topic)
         directories.remove(topic.directoryName)
         balancer.remove(topic)
+        tables.removeTopic(id)
         for partition in topic.partitions {
             groups.remove(partition.groupID)
             count(partition.assignment, by: -1)

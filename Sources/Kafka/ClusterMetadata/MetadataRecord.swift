@@ -51,6 +51,7 @@ package enum MetadataRecord: Equatable, Sendable {
     case undo(UndoRecord)
     case balancer(BalancerRecord)
     case delegationToken(DelegationTokenRecord)
+    case table(TableRecord)
 
     // These records occur only in snapshots.
     case partitionState(topicID: KafkaUUID, MetadataImage.Partition)
@@ -81,7 +82,7 @@ package enum MetadataRecord: Equatable, Sendable {
             .security:
             .level2
         case .epochFloor, .bucketGenerations, .policy, .link, .clusterIdentity: .level3
-        case .firstLevel, .balancer(.emptied): .level6
+        case .firstLevel, .balancer(.emptied), .table: .level6
         case .undo(.positions), .undo(.remains), .balancer, .delegationToken: .level5
         case .undo: .level4
         }

@@ -98,6 +98,7 @@ extension MetadataRecord: BinaryCodable {
             if case .delegationToken(let record) = $0 { record } else { nil }
         },
         Case(160, Self.firstLevel) { if case .firstLevel(let level) = $0 { level } else { nil } },
+        Case(170, Self.table) { if case .table(let record) = $0 { record } else { nil } },
     ]
 
     private static func assignment(_ tag: UInt8, hasElection: Bool) -> Case<Self> {

@@ -190,6 +190,7 @@ package struct MetadataSnapshotWriter: Sendable {
         if let level = image.firstLevel { records.append(.firstLevel(level)) }
         records += image.recovery.records.map { .recovery($0) }
         records += image.balancer.records.map { .balancer($0) }
+        records += image.tables.records.map { .table($0) }
         // The record also says that producers may know a name from an earlier topic, as after an act.
         if !image.removedTopics.isEmpty || image.undo.nextID > 1 {
             records.append(.removedTopics(image.removedTopics))

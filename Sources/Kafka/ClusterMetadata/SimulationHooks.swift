@@ -19,5 +19,7 @@ extension PlantedMistake {
     package static let ownPolicyCompacts = Self()
     /// On a low disk even the smallest act ends at once, and a plan does not ask the disks.
     package static let smallActsYield = Self()
+    /// The controller accepts a table's commit although another has come first.
+    package static let oldTableWriterCommits = Self()
 }
 #endif

@@ -77,7 +77,7 @@ package struct ConfigurationKey: Sendable {
             !($0.name.hasPrefix("internal.") || $0.name.hasPrefix("confluent.")
                 || $0.name == acceptsDeadLetters || $0.name == SchemasTopic.key
                 || $0.name == TopicWriteCaching.key || $0.name == UndoState.enableKey
-                || $0.name == PreferredRack.key
+                || $0.name == PreferredRack.key || $0.name.hasPrefix(TableSettings.keyPrefix)
                 || $0.name == ReplicationPath.key && path == .direct)
                 || overrides[$0.name] != nil
         }
@@ -213,6 +213,7 @@ extension ConfigurationKey {
             "",
             "New replicas that follower.replication.throttled.rate applies to."
         ),
+        TableSettings.modeKey, TableSettings.retentionKey, TableSettings.lagKey,
         .init(
             "index.interval.bytes",
             .int(0...Int64(Int32.max)),

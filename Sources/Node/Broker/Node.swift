@@ -18,6 +18,7 @@ import Registry
 import Security
 import ServerDefaults
 import ShareDelivery
+import Tables
 import Undo
 import WriteAheadLog
 
@@ -35,6 +36,7 @@ package final class Node: Sendable {
         package var rack: String?
         package var objectStorage: ObjectStorageSettings?
         package var bucketReplication = BucketReplicationSettings()
+        package var tables = TableOptions()
         /// The program's release.
         package var version = "unreleased"
         package var firstUsers: FirstUsers?
@@ -71,6 +73,7 @@ package final class Node: Sendable {
     package let links: LinkService
     package let registry: RegistryService
     package let console: ConsoleSources
+    package let tables: TableService
     package let proxy: HTTPProxy
     package var proxyMemory: PortMemory { proxy.node.memory }
     package var undo: UndoService { undoLayer.service }
@@ -132,6 +135,12 @@ package final class Node: Sendable {
         clusterID = control.cache.clusterID
         let operations = OperationsLayer(boot, partitions, control, coordination)
         admin = operations.admin
+        let storage = partitions.features.objectStorage.map { ($0.settings.store, $0.bucket) }
+        let tableEraser = TableEraser(
+            TableStores(storage, cluster: control.cluster, on: boot.platform),
+            boot.settings.tables,
+            cluster: control.cluster
+        )
         undoLayer = await UndoLayer(
             boot,
             partitions,
@@ -139,7 +148,8 @@ package final class Node: Sendable {
             coordination,
             follower: entry.follower,
             gate: entry.gate,
-            recoveryPoints: operations.recoveryPoints
+            recoveryPoints: operations.recoveryPoints,
+            tables: tableEraser
         )
         clients = ClientLayer(
             boot,
@@ -165,6 +175,19 @@ package final class Node: Sendable {
             makeWorker: { [platform = boot.platform] in platform.makeWorker(name: $0) }
         )
         await registry.start(calls: boot.calls)
+        tables = TableService(
+            .init(
+                cluster: control.cluster,
+                calls: clients.inside.calls,
+                registry: registry,
+                eraser: tableEraser,
+                hold: partitions.tableHold,
+                memoryBytes: broker.options.memoryBytes
+            ),
+            boot.settings.tables,
+            metrics: metrics,
+            on: boot.platform
+        )
         admin.limits.attach(
             LimitSources(
                 control.cluster,
@@ -199,6 +222,7 @@ package final class Node: Sendable {
             )
         )
         clients.inside.start(in: boot.calls)
+        await tables.start(calls: boot.calls)
         partitions.replication?.startSweeping(control.metadata)
         await control.duties?.startBalancing()
         await control.balancer.start(calls: boot.calls)
@@ -251,6 +275,7 @@ package final class Node: Sendable {
     package func stop() async throws {
         admin.beginStopping()
         await Task(executorPreference: control.cluster.loop) { [proxy] in await proxy.stop() }.value
+        tables.stop()
         await links.stop()
         await registry.stop()
         await undoLayer.stop()

@@ -17,6 +17,7 @@ import RaftRuntime
 import RaftTransport
 import Registry
 import ServerDefaults
+import Tables
 import WriteAheadLog
 import WriteCaching
 
@@ -31,6 +32,7 @@ struct PartitionLayer: Sendable {
     let verifier: TransactionVerifier
     let restorer: PartitionRestorer
     let schemas = SchemaTable()
+    let tableHold: TableHold
     /// `nil` on a standalone node.
     let replication: BucketReplication?
     private let elections: ElectionLog?
@@ -51,6 +53,7 @@ struct PartitionLayer: Sendable {
             conditions: boot.conditions,
             log: boot.log
         )
+        tableHold = TableHold(boot.published)
         localNode.incoming.report(to: boot.conditions, boot.metrics)
         dataDisk = DataDisk(broker, wal: boot.wal, on: platform, metrics: boot.metrics)
         memory = NodeMemory(broker, loops: localNode.loops, metrics: boot.metrics)
@@ -148,6 +151,7 @@ struct PartitionLayer: Sendable {
         shard.features.transactionVerifier = verifier
         shard.features.schemaValidator = schemas
         shard.features.leadershipGates.append(restorer)
+        shard.features.recordHolds.append(tableHold)
         ShardCaching.register(with: shard, on: platform)
         if let transport { shard.features.add(transport) }
         if let elections { shard.features.add(elections) }

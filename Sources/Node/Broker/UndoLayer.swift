@@ -4,6 +4,7 @@ import LogMaintenance
 import NodeCore
 import Partitions
 import Platform
+import Tables
 import Undo
 
 /// The services that list, undo and purge acts, and keep them within their time and space limits.
@@ -23,7 +24,8 @@ struct UndoLayer: Sendable {
         _ coordination: CoordinationLayer,
         follower: TopologyFollower,
         gate: ProduceGate,
-        recoveryPoints: RecoveryPointService?
+        recoveryPoints: RecoveryPointService?,
+        tables: TableEraser
     ) async {
         let (cluster, calls) = (control.cluster, boot.calls)
         let worker = boot.platform.makeWorker(name: "free-space")
@@ -52,6 +54,7 @@ struct UndoLayer: Sendable {
                 maintenance: partitions.maintenance,
                 storage: partitions.features.objectStorage,
                 recoveryPoints: recoveryPoints,
+                tables: tables,
                 staticConfigs: boot.settings.broker.brokerConfigs,
                 isSettled: { await follower.isSettled },
                 calls: calls
@@ -86,3 +89,5 @@ struct UndoLayer: Sendable {
         await diskWarning.stop()
     }
 }
+
+extension TableEraser: TableErasure {}

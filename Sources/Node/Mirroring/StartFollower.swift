@@ -11,7 +11,7 @@ import RaftRuntime
 ///
 /// | the records below the source's start | are |
 /// |---|---|
-/// | those that the topic's retention explains | deleted, once the ``RecordHold`` needs none |
+/// | those that the topic's retention explains | deleted, once no ``RecordHold`` needs one |
 /// | any others | hidden under an act, once the link's positions have passed them |
 /// | back by an undo, or from before a divergence or a rejoin | left to the topic's retention |
 ///
@@ -269,9 +269,8 @@ final class StartFollower: @unchecked Sendable {
 
     /// A job that the source has settled is settled here only once its outputs are mirrored.
     private func firstNeeded(on shard: PartitionShard) -> Offset {
-        let hold = shard.assumeIsolated { $0.features.recordHold }
-        return hold?.firstNeeded(in: partition, by: shard.localNode.published.current)
-            ?? .max
+        shard.assumeIsolated { $0.features.recordHolds }
+            .firstNeeded(in: partition, by: shard.localNode.published.current)
     }
 
     private func limit(on shard: PartitionShard) -> Offset {

@@ -4,6 +4,7 @@ import Bytes
 package enum LongService: UInt8, Sendable {
     case kafkaRequest = 1
     case httpRequest = 2
+    case tableRead = 3
 }
 
 /// One call between nodes, of the several that make up a long call.

@@ -154,4 +154,8 @@ package enum NodeOperation: UInt8, Sendable {
     case deletedOffsets = 136
     /// A part of a request or a response that may wait for long, or its cancellation.
     case longCall = 43
+    /// Whether a node has stopped writing to tables that are being erased.
+    case tableWrites = 44
+    /// The state of the tables that a node writes.
+    case tableWriters = 45
 }

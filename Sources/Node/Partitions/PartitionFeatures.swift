@@ -17,7 +17,7 @@ package final class PartitionFeatures {
     /// At most one gate may have work after an election.
     package var leadershipGates: [any LeadershipGate] = []
     package var readGate: (any CompactedReadGate)?
-    package var recordHold: (any RecordHold)?
+    package var recordHolds: [any RecordHold] = []
     /// Without one, no transaction can begin.
     package var transactionVerifier: (any TransactionVerifying)?
     package var schemaValidator: (any SchemaValidating)?

@@ -232,7 +232,7 @@ package actor PartitionShard: LoopActor {
         }
     }
 
-    /// Applies retention to one partition early, because the ``RecordHold`` has released records.
+    /// Applies retention to one partition early, because a ``RecordHold`` has released records.
     package func applyRetention(to partition: Partition) {
         guard !partition.isRemoved else { return }
         retention.run(
@@ -380,9 +380,10 @@ package actor PartitionShard: LoopActor {
     /// `space` is `nil` unless the replica is incoming, and so may have to wait for free space.
     private func add(_ partition: Partition, admittingTo space: DiskSpace?) {
         if !partition.isInternal { partition.traffic.nodeRecords = localNode.producedRecords }
-        if let hold = features.recordHold {
-            partition.log.holdRetention { [weak partition, weak hold] first in
-                partition.flatMap { hold?.firstKept(in: $0, from: first) } ?? first
+        if !features.recordHolds.isEmpty {
+            partition.log.holdRetention { [weak partition, weak features] first in
+                guard let partition, let holds = features?.recordHolds else { return first }
+                return holds.reduce(.max) { min($0, $1.firstKept(in: partition, from: first)) }
             }
         }
         partitions[partition.groupID] = partition

@@ -1,5 +1,6 @@
 import ClusterMetadata
 import KafkaProtocol
+import Platform
 
 /// Stops retention and compaction from removing records that a feature still needs.
 ///
@@ -23,4 +24,11 @@ package protocol RecordHold: AnyObject, Sendable {
 
     /// Reports that the leader would now compact up to `offset` if no records were held.
     func compactionIsDue(in partition: Partition, before offset: Offset)
+}
+
+extension [any RecordHold] {
+    /// The first record that any hold needs according to `image`.
+    package func firstNeeded(in partition: Partition, by image: MetadataImage) -> Offset {
+        reduce(.max) { Swift.min($0, $1.firstNeeded(in: partition, by: image)) }
+    }
 }

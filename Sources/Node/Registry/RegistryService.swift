@@ -18,10 +18,23 @@ import ServerDefaults
 package struct RegistryCaller: Sendable {
     let identity: ClientIdentity
     let holdsToken: Bool
+    /// The topic for whose table the node itself asks.
+    private(set) var tableOf: String?
 
     /// `holdsToken` marks the admin token's holder, who may read every schema and change none.
     package init(identity: ClientIdentity, holdsToken: Bool = false) {
         (self.identity, self.holdsToken) = (identity, holdsToken)
+    }
+
+    /// The writer of a topic's table.
+    ///
+    /// Under ACLs it does not read the schemas of other topics, whose field names the table would show.
+    package init(tableOf topic: String) {
+        self.init(
+            identity: ClientIdentity(principal: .anonymous, host: "", listener: ""),
+            holdsToken: true
+        )
+        tableOf = topic
     }
 }
 
@@ -109,7 +122,8 @@ package actor RegistryService: LoopActor {
         owner.adopts || owner.metadata.image.topic(SchemasTopic.name)?.holdsSchemas == true
     }
 
-    private nonisolated var isMirrored: Bool {
+    /// Whether `_schemas` is a link's copy, which may lack the newest schemas.
+    package nonisolated var isMirrored: Bool {
         let image = owner.metadata.image
         return image.topic(SchemasTopic.name).flatMap { image.links.mirror(of: $0.id) }?.isReadOnly
             ?? false
@@ -208,6 +222,17 @@ package actor RegistryService: LoopActor {
         }
     }
 
+    /// The schema of one of a subject's versions; `nil` selects the latest.
+    package func schema(
+        version: Int32?,
+        of subject: String,
+        as caller: RegistryCaller
+    ) async throws(RegistryError) -> ResolvedSchema {
+        let path = ["subjects", subject, "versions", version.map { "\($0)" } ?? "latest"]
+        let id = try await respond(to: RegistryRequest("GET", path), as: caller)["id"]?.integerValue
+        return try await schema(.id(Int32(clamping: id ?? -1)), subject: subject, as: caller)
+    }
+
     /// Responds to a request of Confluent's API as the ACLs allow, and audits refusals and changes.
     package func respond(
         to request: RegistryRequest,
@@ -226,6 +251,12 @@ package actor RegistryService: LoopActor {
     }
 
     private func access(of caller: RegistryCaller) -> RegistryAccess {
+        if let topic = caller.tableOf, owner.metadata.authorizer.enforcesAcls {
+            let image = owner.metadata.image
+            return RegistryAccess {
+                $0.operation == .describe && ($0.name == topic || image.topic($0.name) == nil)
+            }
+        }
         guard !caller.holdsToken else { return RegistryAccess { $0.operation == .describe } }
         let permissions = owner.metadata.authorizer.permissions(of: caller.identity)
         return RegistryAccess {
@@ -236,7 +267,7 @@ package actor RegistryService: LoopActor {
     }
 
     private func auditRefusal(_ error: RegistryError, of name: String, by caller: RegistryCaller) {
-        guard let missing = error.missing else { return }
+        guard let missing = error.missing, caller.tableOf == nil else { return }
         audit.refused(
             caller.identity,
             request: name,

@@ -9,6 +9,7 @@ package struct ActSummary: Sendable, Equatable {
     /// The raw values are in JSON.
     package enum Kind: String, Sendable, CaseIterable {
         case deleteTopic = "delete_topic"
+        case deleteTable = "delete_table"
         case deleteRecords = "delete_records"
         case followSource = "follow_source"
         case shortenRetention = "shorten_retention"
@@ -57,7 +58,7 @@ package struct ActSummary: Sendable, Equatable {
     /// The permissions that the act required, and that a purge of it requires.
     package var destroying: [(operation: AclOperation, resource: AclResource)] {
         switch kind {
-        case .shortenRetention, .endTiering, .enableCompaction:
+        case .shortenRetention, .endTiering, .enableCompaction, .deleteTable:
             [(.alterConfigs, subject.resource), (.delete, subject.resource)]
         default: [(.delete, subject.resource)]
         }
@@ -79,6 +80,7 @@ extension ActSummary {
             case .mirrorStart: .followSource
             case .retention: act.endsTiering ? .endTiering : .shortenRetention
             case .compaction: .enableCompaction
+            case .tableDeletion: .deleteTable
             }
         let state: State =
             switch act.state {
@@ -96,6 +98,11 @@ extension ActSummary {
             expiry: image.expiry(of: act),
             state: state
         )
+        if !act.isPurging,
+            let totals = act.deletedTable.flatMap({ image.tables[$0] })?.progress.totals
+        {
+            (records, bytes) = (totals.rows, totals.bytes)
+        }
     }
 
     init(_ act: GroupAct, in image: MetadataImage) {
@@ -116,9 +123,9 @@ extension ActSummary {
     mutating func measure(_ act: UndoAct, in partitions: [KeptPartition?]?) {
         // One node's default may have tiered it.
         if partitions?.contains(where: { $0?.isTiered == true }) == true { isTiered = true }
-        guard let known = partitions?.compactMap({ $0 }), known.count == partitions?.count else {
-            return
-        }
+        guard let known = partitions?.compactMap({ $0 }), known.count == partitions?.count,
+            act.deletedTable == nil
+        else { return }
         let sizes = known.map { $0.size(keptFor: act) }
         (records, bytes) = (sizes.reduce(0) { $0 + $1.records }, sizes.reduce(0) { $0 + $1.bytes })
     }

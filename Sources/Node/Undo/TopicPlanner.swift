@@ -36,6 +36,7 @@ struct TopicPlanner {
     let parts: UndoParts
 
     private var topicName: String { image.name(of: act) }
+    private var tables: TablePlanner { TablePlanner(act: act, image: image) }
 
     /// Without a name, a deleted topic returns under its own.
     func undo(
@@ -74,8 +75,11 @@ struct TopicPlanner {
             )
         }
         switch act.kind {
-        case .topicDeletion: addTopic(to: &plan, partitions)
+        case .topicDeletion:
+            addTopic(to: &plan, partitions)
+            tables.addUndo(to: &plan)
         case .compaction: await addCompaction(to: &plan)
+        case .tableDeletion: tables.addUndo(to: &plan)
         case .recordDeletion, .mirrorStart, .retention: addRecords(of: acts, to: &plan, partitions)
         }
         let values = acts.reversed().flatMap(image.values(restoredBy:))
@@ -113,11 +117,13 @@ struct TopicPlanner {
         let amount = plan.act.records.map { "up to " + counted($0, "record") } ?? "the records"
         plan.summary =
             "Erase \(amount) of topic '\(topicName)' that act \(act.id) keeps; this is final."
+        tables.addPurge(to: &plan)
         if plan.acts.count > 1 {
             plan.warnings.append("It takes acts \(String.listing(plan.acts)) together.")
         }
         if acts.contains(where: parts.eraser.isTiered) { plan.act.isTiered = true }
         plan.needs += plan.act.expiring
+        guard act.deletedTable == nil else { return plan }
         plan.warnings += await parts.eraser.consequences(of: act, isTiered: plan.act.isTiered)
         for other in acts where other.id != act.id {
             guard case .compaction = other.kind else { continue }

@@ -22,6 +22,8 @@ package struct UndoPlan: Sendable {
     package var rewoundGroups: [String] = []
     /// The groups whose consumers, if any run, keep their positions, because they are no members.
     package var unreachedGroups: [String] = []
+    /// Says which copy of the records a purge leaves; its result must say so too.
+    package var remainder: String?
     var choices = UndoChoices()
     /// A leader or a coordinator did not respond, so another attempt may know more.
     var isUnchecked = false

@@ -75,7 +75,25 @@ package final class Bucket: Sendable {
         if PlantedMistake.inForce == .uploadNotConfirmed { return }
         #endif
         try await ownership.confirmAfterWrite()
-        // Read the object back, because a volume may have been unmounted during just the write.
+        try await readBack(body, at: key)
+    }
+
+    /// Writes objects in their order, with one check of the ownership before and after them all.
+    ///
+    /// The caller has just made the check before, which gave it `standing`.
+    package func write(
+        _ objects: [(key: String, body: ObjectBody)],
+        after standing: PrefixOwnership.Standing
+    ) async throws(ObjectStoreError) {
+        for (key, body) in objects {
+            try await store.put(key, body.bytes, checksum: body.checksum, .always)
+        }
+        try await ownership.confirmAfterWrite()
+        for (key, body) in objects { try await readBack(body, at: key) }
+    }
+
+    /// A volume may have been unmounted during just the write.
+    private func readBack(_ body: ObjectBody, at key: String) async throws(ObjectStoreError) {
         let end = body.bytes.count
         do {
             _ = try await store.get(key, end > 0 ? .range(end - 1..<end) : .whole(limit: 0))

@@ -13,6 +13,11 @@ package final class DirectoryObjectStore: ObjectStore {
     private let writers: TimedWorkers
     private let generator: Mutex<SeededGenerator>
 
+    package var path: String { directory.root }
+
+    /// Where a store in that directory has its unfinished writes.
+    package static func stagingPath(under path: String) -> String { path + "/.staging" }
+
     /// The directory must exist when it is used.
     package init(
         path: String,

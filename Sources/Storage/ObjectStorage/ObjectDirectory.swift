@@ -31,7 +31,7 @@ struct ObjectDirectory: Sendable {
     ) throws(ObjectStoreError) {
         let path = try path(of: key)
         try checkRoot()
-        let staging = root + "/.staging"
+        let staging = DirectoryObjectStore.stagingPath(under: root)
         let staged = "\(staging)/\(name.milliseconds)-\(String(name.random, radix: 16))"
         // A later write removes a staged file that remains.
         defer { try? files.remove(staged) }

@@ -28,6 +28,8 @@ extension PlantedMistake {
     package static let bucketGenerationIgnored = Self()
     /// An upload is committed without checking afterwards that the bucket is still the cluster's.
     package static let uploadNotConfirmed = Self()
+    /// A recovery point has the tables as of its end, which may be ahead of its logs.
+    package static let pointHasLaterTables = Self()
     /// A restored cluster collects the objects of a predecessor that still runs.
     package static let predecessorCollected = Self()
 }

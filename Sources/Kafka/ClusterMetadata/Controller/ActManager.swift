@@ -11,7 +11,7 @@ enum ActManager {
     /// A merged act spans at most `undo.retention.ms` divided by this.
     private static let mergedSpans: Int64 = 24
 
-    private static func add(
+    static func add(
         _ kind: UndoAct.Kind,
         on topic: MetadataImage.Topic,
         in draft: inout MetadataDraft
@@ -183,7 +183,8 @@ enum ActManager {
         else { return }
         let name = MetadataImage.keptName(of: id)
         let placement = source.partitions.map(\.assignment.target)
-        let keys = configs.keys.filter { $0 != SchemasTopic.key }.sorted()
+        let keys = configs.keys.sorted()
+            .filter { $0 != SchemasTopic.key && !$0.hasPrefix(TableSettings.keyPrefix) }
         draft.add(
             [draft.image.topicRecord(id: id, name: name, directoryFor: source.name)]
                 + draft.image.partitionRecords(placement, of: id, from: 0)
@@ -199,11 +200,13 @@ enum ActManager {
         else { return }
         for ended in draft.image.undo.finalized(with: act) {
             draft.add([.undo(.end(act: ended.id, ending))])
-            removeKeptTopic(of: ended, in: &draft)
+            removeKept(by: ended, in: &draft)
         }
     }
 
-    static func removeKeptTopic(of act: UndoAct, in draft: inout MetadataDraft) {
+    /// Removes the topic or the table that is kept for an act.
+    static func removeKept(by act: UndoAct, in draft: inout MetadataDraft) {
+        TableManager.release(tableOf: act, isUndone: false, in: &draft)
         guard let id = act.keptTopicID, draft.image.storedTopic(id)?.isKept == true else { return }
         removeForGood(id, named: act.topic, isPurged: act.isPurging, in: &draft)
     }

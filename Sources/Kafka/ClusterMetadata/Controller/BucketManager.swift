@@ -42,7 +42,7 @@ package enum BucketManager {
         switch request {
         case .createTopics, .deleteTopics, .createPartitions, .alterTopicConfigs,
             .alterBrokerConfigs, .alterEntityConfigs, .reassign, .reassignByPlan, .pin, .security,
-            .link, .undo, .delegationToken:
+            .link, .undo, .delegationToken, .table:
             return .init(.requestTimedOut, "the cluster's topics are being restored; try again")
         case .registerBroker, .stopBroker, .replaceBroker, .unregisterBroker, .allocateProducerIDs,
             .reportLeaderships, .reportMembers, .survivors, .registerListeners, .bucket,
@@ -124,6 +124,9 @@ package enum BucketManager {
             case .link(let saved): missing.append(.link(try LinkManager.restored(saved, in: image)))
             case .firstLevel:
                 if image.firstLevel == nil, image.featureLevel >= .level6 { missing.append(record) }
+            case .table(.table(let saved)):
+                try image.require(.level6, for: "a table")
+                if image.tables[saved.folder] == nil { missing.append(record) }
             default: throw .init(.invalidRequest, "a restored record is not a configuration")
             }
         }
@@ -156,9 +159,9 @@ package enum BucketManager {
 }
 
 extension MetadataImage {
-    /// The configurations of brokers and groups, and the links, as ``BucketCommand/restoreConfigs(_:)`` takes them.
+    /// The configurations of brokers and groups, the links and the tables, for a restore.
     package var configRecords: [MetadataRecord] {
         entityConfigs.defaultRecords { _ in true } + entityConfigs.entityRecords
-            + links.records.map { .link($0) }
+            + links.records.map { .link($0) } + restoredTables.map { .table($0) }
     }
 }

@@ -126,6 +126,9 @@ struct ConfigurationValidator {
                 or: .invalidConfig
             )
         }
+        if let mode = changed[TableSettings.modeKey.name] {
+            try TableSettings.check(mode: mode, of: topic, among: brokers, settings)
+        }
         if let rack = PreferredRack.named(in: changed) {
             try PreferredRack.check(rack, among: brokers)
         }

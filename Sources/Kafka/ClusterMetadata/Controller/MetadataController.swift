@@ -211,6 +211,7 @@ package struct MetadataController: Sendable {
             return .producerIDs(first: ids.lowerBound, count: Int64(ids.count))
         case .bucket(let command): try BucketManager.handle(command, in: &draft)
         case .delegationToken(let command): try DelegationTokenManager.handle(command, in: &draft)
+        case .table(let command): try TableManager.handle(command, isRetry: isRetry, in: &draft)
         case .link(let command): return try LinkManager.handle(command, in: &draft)
         case .undo(let command):
             return try UndoManager.handle(command, isRetry: isRetry, in: &draft)

@@ -72,6 +72,14 @@ enum MirrorManager {
         guard !draft.image.policies.cluster.has(.noTopicDeletion) else {
             throw .topicDeletionDisabled
         }
+        // Tables have no quarantine, and the table may have rows that no log has any more.
+        guard !draft.image.tables.all(of: id).contains(where: \.keepsRows) else {
+            throw .init(
+                .policyViolation,
+                "it has a table, which would be erased; copy the rows that you need, run `chronik"
+                    + " table delete \(old.topic.name)`, and purge that act"
+            )
+        }
         let floor = EpochFloors.floor(after: old.topic)
         draft.add([.link(.moveAside(topicID: id)), .epochFloor(topic: old.topic.name, floor)])
     }

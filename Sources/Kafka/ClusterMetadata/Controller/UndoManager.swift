@@ -41,6 +41,9 @@ enum UndoManager {
             if act.isUndoing, draft.image.undo.deferredMarkers(of: id).count > markers {
                 throw .init(.concurrentTransactions, "act \(id) has undelivered markers")
             }
+            if act.isPurging, let table = draft.image.tables.erasing(for: act).first {
+                throw .init(.policyViolation, "the table \(table.folder) is not erased yet")
+            }
             finish(act, in: &draft)
         case .deferMarker(let id, let marker):
             let known = draft.image.undo.deferredMarkers(of: try act(id, in: draft.image).id)
@@ -97,6 +100,7 @@ enum UndoManager {
         }
         for var each in acts.reversed() where each.state == .kept {
             draft.add(restoredConfigs(of: each, in: draft.image))
+            TableManager.release(tableOf: each, isUndone: true, in: &draft)
             each.state = .undoing(name: each.id == act.id ? name : nil)
             draft.add([.undo(.act(each))])
         }
@@ -139,7 +143,7 @@ enum UndoManager {
                     staticBroker: draft.settings.brokerConfigs
                 )
             draft.add([.undo(.act(each))])
-            ActManager.removeKeptTopic(of: each, in: &draft)
+            ActManager.removeKept(by: each, in: &draft)
         }
     }
 
@@ -150,7 +154,7 @@ enum UndoManager {
         case .undoing(let name):
             draft.add([.undo(.end(act: act.id, .undone))])
             guard let name, let kept = act.keptTopicID else {
-                return ActManager.removeKeptTopic(of: act, in: &draft)
+                return ActManager.removeKept(by: act, in: &draft)
             }
             var records: [MetadataRecord] = [.undo(.rename(topicID: kept, to: name))]
             // Only the registry writes to a topic with this key, and only under its own name.
@@ -213,6 +217,12 @@ extension MetadataImage {
             throw .init(
                 .unknownTopicOrPartition,
                 "topic '\(act.topic)' has been deleted since; undo that first"
+            )
+        }
+        if act.deletedTable != nil, tables.live(of: act.topicID) != nil {
+            throw .init(
+                .topicAlreadyExists,
+                "topic '\(act.topic)' has a new table; delete that first, with chronik table delete"
             )
         }
         guard let name else {

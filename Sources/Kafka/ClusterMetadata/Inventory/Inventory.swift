@@ -148,6 +148,21 @@ extension StateKind {
                 failover: Self.linksStay,
                 copyBack: .named("this cluster's other links stay here")
             )
+        case .table:
+            Row(
+                retention: .partly(
+                    "records that are deleted before the table has read them are a gap"
+                ),
+                undo: .carried,
+                restore: Self.sincePoint,
+                recovery: .partly(
+                    "commits that no survivor has are lost, and rows beyond a shorter log stay"
+                ),
+                mirroring: Self.tablesStay,
+                cutOver: Self.tablesStay,
+                failover: Self.tablesStay,
+                copyBack: .named("this cluster's tables stay here")
+            )
         }
     }
 
@@ -159,6 +174,9 @@ extension StateKind {
     )
     private static let schemasStay = StateOutcome.named(
         "new schemas go back to Kafka's `_schemas`, but not to a Chronik registry"
+    )
+    private static let tablesStay = StateOutcome.named(
+        "the source's tables stay there, and a mirror needs its own `iceberg.mode`"
     )
     private static let linksStay = StateOutcome.named("the source's own links stay there")
 }

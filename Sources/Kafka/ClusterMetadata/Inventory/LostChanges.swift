@@ -44,6 +44,11 @@ extension StateKind {
             case .clientMetrics:
                 (.differs, "changes of client-metrics subscriptions \(time) are lost", "")
             case .link: (.differs, "changes of links \(time) are lost, promotions too", "")
+            case .table:
+                (
+                    .loses, "rows that tables got \(time) are removed",
+                    "they return if the logs have their records; copy the tables first to keep the others"
+                )
             }
         return Difference(self, Difference.wholeKind, effect, .decision, detail, remedy: remedy)
     }

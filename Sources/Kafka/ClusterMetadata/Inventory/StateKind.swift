@@ -20,4 +20,6 @@ package enum StateKind: String, CaseIterable, Sendable, BinaryCodable {
     /// Subscriptions to the metrics of clients.
     case clientMetrics = "client-metrics"
     case link
+    /// The Iceberg table of a topic, with its `iceberg.*` keys.
+    case table
 }

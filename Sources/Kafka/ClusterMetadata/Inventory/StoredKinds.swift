@@ -18,6 +18,7 @@ extension MetadataRecord {
         case .security(.quota): .quota
         case .delegationToken: .delegationToken
         case .link: .link
+        case .table: .table
         case .undo: .records
         case .broker, .brokerRegistration, .brokerState, .brokerReplacement, .removeBroker,
             .brokerListeners, .brokerStatus, .brokerSnapshot, .removedNode, .recovery, .leaderships,
@@ -35,7 +36,7 @@ extension InternalTopic {
         case .clusterMetadata:
             [
                 .topic, .groupConfiguration, .producers, .acl, .quota, .user, .delegationToken,
-                .clientMetrics, .link,
+                .clientMetrics, .link, .table,
             ]
         case .consumerOffsets: [.positions, .deliveryState]
         case .transactionState: [.producers]

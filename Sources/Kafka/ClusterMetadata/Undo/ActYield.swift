@@ -12,7 +12,7 @@ extension UndoAct {
         case .recordDeletion, .mirrorStart: .records
         case .retention: .retention
         case .compaction: .copy
-        case .topicDeletion: .topic
+        case .topicDeletion, .tableDeletion: .topic
         }
     }
 }
@@ -51,7 +51,7 @@ package struct ActYield: Sendable {
         }
         // A large topic may free enough without the older ones before it.
         for candidate in chosen.reversed() {
-            if candidate.act.kind == .topicDeletion, candidate.bytes <= surplus {
+            if candidate.act.priority == .topic, candidate.bytes <= surplus {
                 surplus -= candidate.bytes
             } else {
                 ending.append(candidate.act.id)

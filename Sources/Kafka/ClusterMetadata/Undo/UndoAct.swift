@@ -17,6 +17,8 @@ package struct UndoAct: Sendable, Equatable {
         /// `copy` is a kept topic that takes the records before they are compacted. If the limit of
         /// partitions did not allow it, it does not exist, and compaction waits until the act is final.
         case compaction(previous: [PreviousValue], copy: KafkaUUID)
+        /// The topic's table is hidden; needs ``FeatureLevel/level6``.
+        case tableDeletion(previous: [PreviousValue], folder: String)
     }
 
     package enum State: Sendable, Equatable {
@@ -60,7 +62,7 @@ package struct UndoAct: Sendable, Equatable {
     package var movesStart: Bool {
         switch kind {
         case .recordDeletion, .mirrorStart, .retention: true
-        case .topicDeletion, .compaction: false
+        case .topicDeletion, .compaction, .tableDeletion: false
         }
     }
 
@@ -80,16 +82,23 @@ package struct UndoAct: Sendable, Equatable {
         switch kind {
         case .topicDeletion: topicID
         case .compaction(_, let copy): copy
-        case .recordDeletion, .mirrorStart, .retention: nil
+        case .recordDeletion, .mirrorStart, .retention, .tableDeletion: nil
         }
     }
 
-    /// The topic that holds the records which the act keeps.
-    package var holdingTopicID: KafkaUUID { keptTopicID ?? topicID }
+    /// The folder of the table that the act keeps without its topic.
+    package var deletedTable: String? {
+        if case .tableDeletion(_, let folder) = kind { folder } else { nil }
+    }
+
+    /// The topic that holds the records which the act keeps; zero if it keeps only a table.
+    package var holdingTopicID: KafkaUUID { deletedTable == nil ? keptTopicID ?? topicID : .zero }
 
     package var previousValues: [PreviousValue] {
         switch kind {
-        case .retention(let previous), .compaction(let previous, _): previous
+        case .retention(let previous), .compaction(let previous, _),
+            .tableDeletion(let previous, _):
+            previous
         case .topicDeletion, .recordDeletion, .mirrorStart: []
         }
     }

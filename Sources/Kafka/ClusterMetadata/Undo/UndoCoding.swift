@@ -102,6 +102,9 @@ extension UndoAct.Kind: BinaryCodable {
         Case(5, Self.compaction) {
             if case .compaction(let values, let copy) = $0 { (values, copy) } else { nil }
         },
+        Case(6, Self.tableDeletion) {
+            if case .tableDeletion(let values, let folder) = $0 { (values, folder) } else { nil }
+        },
     ])
 }
 

@@ -105,7 +105,7 @@ package struct UndoState: Sendable {
             case _ where other.id == act.id: true
             case _ where other.isPurging: false
             case .topicDeletion: true
-            case .compaction: false
+            case .compaction, .tableDeletion: false
             case .recordDeletion, .mirrorStart, .retention:
                 other.movesStart && other.id < act.id && other.state == .kept
             }

@@ -33,6 +33,19 @@ package struct FetchedRecords {
 
     /// The records of the next batch, which may be none; `nil` after the last batch.
     package mutating func next() throws(ClientError) -> [Record]? {
+        let wanted = position..<max(position, end)
+        guard let (batch, isVisible) = try nextBatch() else { return nil }
+        do {
+            return try isVisible
+                ? batch.records().filter { wanted.contains($0.offset.rawValue) } : []
+        } catch {
+            position = wanted.lowerBound
+            throw malformed(error)
+        }
+    }
+
+    /// The next batch, whose CRC is checked, and whether an application sees its records.
+    package mutating func nextBatch() throws(ClientError) -> (RecordBatch, isVisible: Bool)? {
         guard position < end, rest.count >= RecordBatch.lengthPrefixBytes,
             Int(rest.loadBigEndian(at: 8) as Int32) <= rest.count - RecordBatch.lengthPrefixBytes
         else { return nil }
@@ -40,13 +53,15 @@ package struct FetchedRecords {
             let batch = try RecordBatch.framed(rest)
             guard batch.isIntact else { throw .payload("its CRC is wrong") }
             rest = rest.dropFirst(batch.bytes.count)
-            let wanted = position..<end
-            let records = isVisible(batch) ? try batch.records() : []
             position = max(position, batch.nextOffset.rawValue)
-            return records.filter { wanted.contains($0.offset.rawValue) }
+            return (batch, isVisible(batch))
         } catch {
-            throw .malformedResponse("the batch at offset \(position) of \(partition): \(error)")
+            throw malformed(error)
         }
+    }
+
+    private func malformed(_ error: InvalidBatch) -> ClientError {
+        .malformedResponse("the batch at offset \(position) of \(partition): \(error)")
     }
 
     /// A transaction is aborted from its first offset to its producer's next abort marker (KIP-98).

@@ -11,6 +11,7 @@ extension RecoveryPlan {
         )
         var kinds = Set(InternalTopic.clusterMetadata.kinds)
         if image.featureLevel < .level5 { kinds.remove(.delegationToken) }
+        if image.featureLevel < .level6 { kinds.remove(.table) }
         var found: [Difference] = []
         for (name, partitions) in short.sorted(by: { $0.key < $1.key }) {
             if let topic = InternalTopic(rawValue: name) {

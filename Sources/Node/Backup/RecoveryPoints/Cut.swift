@@ -102,6 +102,12 @@ actor Cut: LoopActor {
             "cut \(id) must be whole, but omits \(omitted)"
         )
         for topicID in omitted { contents.markIncomplete(topicID) }
+        var tablesAsOf: MetadataImage {
+            #if CHRONIK_PLANT
+            if PlantedMistake.inForce == .pointHasLaterTables { return after }
+            #endif
+            return before
+        }
         let writer = PartWriter(to: sources.bucket, on: sources.worker)
         let key = sources.storage.settings.encryptionKey
         var point = RecoveryPoint(
@@ -109,7 +115,7 @@ actor Cut: LoopActor {
             time: time,
             clusterID: clusterID,
             nodeCount: after.brokers.count,
-            metadata: try await writer.write(after, key: key)
+            metadata: try await writer.write(after.withTables(of: tablesAsOf), key: key)
         )
         point.predecessors = plan.predecessors
         point.parts = references

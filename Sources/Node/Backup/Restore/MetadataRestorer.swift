@@ -251,6 +251,11 @@ package struct MetadataRestorer: Sendable {
             )
             throw .temporary(failure.message)
         }
+        if cluster.image.tables.count > 0, level < .level6 {
+            throw .temporary(
+                MetadataError(.invalidConfig, "a table", needs: .level6, at: level).message
+            )
+        }
         let configs = cluster.configRecords(staticConfigs: settings.brokerConfigs)
         for records in Self.commands(configs, bytes: { $0.encoded().count }) {
             try await write(.restoreConfigs(records))

@@ -81,7 +81,7 @@ extension MetadataCommand {
         case .deleteTopics, .registerBroker, .stopBroker, .replaceBroker, .unregisterBroker,
             .allocateProducerIDs, .reportLeaderships, .reportMembers, .survivors, .reassign,
             .reassignByPlan, .pin, .bucket, .security, .link, .undo,
-            .registerListeners, .setBrokerStatus, .delegationToken:
+            .registerListeners, .setBrokerStatus, .delegationToken, .table:
             false
         }
     }
@@ -90,7 +90,7 @@ extension MetadataCommand {
     var consumesSpace: Bool {
         switch request {
         case .createTopics, .createPartitions, .allocateProducerIDs, .link(.addTopics),
-            .link(.addPartitions):
+            .link(.addPartitions), .table(.create), .table(.commit):
             true
         default: false
         }

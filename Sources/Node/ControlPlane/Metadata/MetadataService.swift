@@ -206,7 +206,7 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
         let image = pipeline.committed
         let stateRecords =
             image.partitionCount + image.brokers.count + image.securityRecordCount
-            + image.delegationTokens.count
+            + image.delegationTokens.count + image.tables.count
         replicatedLog.snapshotIfDue(stateRecords: stateRecords) {
             await MetadataSnapshots.write(in: self)
         }

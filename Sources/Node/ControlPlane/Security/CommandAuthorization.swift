@@ -24,9 +24,28 @@ extension MetadataCommand {
         if case .delegationToken(.create) = request, let refusal = permissions.refusalOfDelegation {
             return isRetry ? .init(.requestTimedOut, refusal.message) : refusal
         }
+        if let refusal = refusal(.read, exportedTopics) { return refusal }
         let (operation, resources) = needs(in: image)
         if operation == .create || operation == .delete, allows(operation, .cluster) { return nil }
         return refusal(operation, resources) ?? refusal(.write, deadLetterTargets)
+    }
+
+    /// The topics that get an `iceberg.mode`.
+    private var exportedTopics: [AclResource] {
+        switch request {
+        case .createTopics(let topics, _):
+            topics.filter {
+                $0.configs.contains { TableSettings.exports(key: $0.key, value: $0.value) }
+            }
+            .map { .topic($0.name) }
+        case .alterTopicConfigs(let topic, let alterations, _):
+            alterations.compactMap { alteration in
+                guard case .set(let value) = alteration.change else { return nil }
+                return TableSettings.exports(key: alteration.key, value: value)
+                    ? .topic(topic) : nil
+            }
+        default: []
+        }
     }
 
     private var deadLetterTargets: [AclResource] {
@@ -45,6 +64,13 @@ extension MetadataCommand {
             (.delete, ids.compactMap { image.topicNames[$0] }.map(AclResource.topic))
         case .undo(.deleteRecords(let id, _, _)):
             (.delete, [image.topicNames[id]].compactMap { $0.map(AclResource.topic) })
+        case .table(.delete(let folder)):
+            (
+                .alterConfigs,
+                [image.tables[folder].flatMap { image.topicNames[$0.topicID] }].compactMap {
+                    $0.map(AclResource.topic)
+                }
+            )
         case .createPartitions(let growths, _): (.alter, growths.map { .topic($0.topic) })
         case .alterTopicConfigs(let topic, _, _): (.alterConfigs, [.topic(topic)])
         case .alterEntityConfigs(.group(let id), _, _): (.alterConfigs, [.group(id)])

@@ -17,11 +17,18 @@ extension ConfigResource.Name {
 }
 
 extension ConfigChanges.Change {
-    /// AlterConfigs on the resource, and Write on a dead-letter topic that a group is given.
+    /// AlterConfigs on the resource, Read on a topic that becomes a table, and Write on a group's
+    /// dead-letter topic.
     fileprivate func denial(_ access: Access) -> Denial? {
         if let denial = access.denial(of: .alterConfigs, on: resource.aclResource) { return denial }
+        let set = keys.filter { $0.operation == ConfigChanges.Operation.set.rawValue }
+        if resource.type == ConfigResourceType.topic.rawValue,
+            set.contains(where: { TableSettings.exports(key: $0.name, value: $0.value) })
+        {
+            return access.denial(of: .read, on: resource.aclResource)
+        }
         guard resource.type == ConfigResourceType.group.rawValue else { return nil }
-        for key in keys where key.operation == ConfigChanges.Operation.set.rawValue {
+        for key in set {
             let target = GroupConfigurationKey.deadLetterTarget(key: key.name, value: key.value)
             if let target, let denial = access.denial(of: .write, on: .topic(target)) {
                 return denial

@@ -1,3 +1,4 @@
+import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
 import NodeCore
@@ -36,12 +37,20 @@ extension Access {
 }
 
 /// Create on each topic or on the cluster, and DescribeConfigs on a topic to receive its settings.
+///
+/// A topic with `iceberg.mode` also needs Read.
 extension CreateTopicsRequest: AdministrativeRequest {
     private typealias Result = CreateTopicsResponse.CreatableTopicResult
 
     package func authorize(_ access: Access, version: Int16) -> Authorization<Self> {
         restrict(\.topics, CreateTopicsResponse(), results: \.topics, oncePer: \.name) { topic in
-            guard let denial = access.denial(ofCreating: topic.name) else { return nil }
+            let isTable = topic.configs.contains {
+                TableSettings.exports(key: $0.name, value: $0.value)
+            }
+            guard
+                let denial = access.denial(ofCreating: topic.name)
+                    ?? (isTable ? access.denial(of: .read, on: .topic(topic.name)) : nil)
+            else { return nil }
             var refused = Result()
             refused.name = topic.name
             (refused.errorCode, refused.errorMessage) = (denial.code, denial.message)

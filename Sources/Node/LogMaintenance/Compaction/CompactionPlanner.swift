@@ -18,7 +18,7 @@ import RaftRuntime
 ///
 /// An absent replica holds nothing up: it gets a snapshot, or cleans before it serves. While turning
 /// compaction on can be undone, no decision removes a record that the topic's copy lacks. None
-/// reaches a record that the ``RecordHold`` needs.
+/// reaches a record that a ``RecordHold`` needs.
 final class CompactionPlanner {
     private static let callTimeout = Int64.seconds(2)
 
@@ -109,10 +109,8 @@ final class CompactionPlanner {
         )
         var command = current
         let due = upTo(of: partition, policy)
-        features.recordHold?.compactionIsDue(in: partition, before: due)
-        let needed =
-            image.flatMap { features.recordHold?.firstNeeded(in: partition, by: $0) }
-            ?? .max
+        for hold in features.recordHolds { hold.compactionIsDue(in: partition, before: due) }
+        let needed = image.map { features.recordHolds.firstNeeded(in: partition, by: $0) } ?? .max
         let wanted = needed >= due ? due : upTo(of: partition, policy, atMost: needed)
         let copied = image.map { copiedEnd(of: partition, wanted: wanted, in: $0) } ?? .zero
         command.upTo = copied >= wanted ? wanted : upTo(of: partition, policy, atMost: copied)

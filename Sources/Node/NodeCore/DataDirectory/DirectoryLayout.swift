@@ -22,6 +22,9 @@ package enum DirectoryLayout {
     /// Exists from `chronik-server restore` until the restore is done.
     package static let restoreName = "restore"
 
+    /// The Iceberg tables of a standalone node without an object store.
+    package static let tablesName = "tables"
+
     package static let membersName = "members"
 
     /// Beside the files of the WAL, in a cluster.
@@ -32,7 +35,8 @@ package enum DirectoryLayout {
     /// The literals belong to modules that cannot import this one.
     private static let ownPaths: Set = [
         lockName, propertiesName, repairJournalName, scrubProgressName, clockName, replayCacheName,
-        restoreName, membersName, "listener-stores", "node-tls", "node-password", "topics", "wal",
+        restoreName, membersName, tablesName, "listener-stores", "node-tls", "node-password",
+        "topics", "wal",
         "wal/" + generationName,
     ]
 

@@ -204,13 +204,16 @@ struct UndoChange: Sendable {
     func response(_ progress: UndoProgress?) -> JSONValue {
         func lines(_ lines: [String]) -> JSONValue { .array(lines.map { .wire($0) }) }
         let noun = if case .undo = kind { "undo" } else { "purge" }
+        let remainders = plans.compactMap(\.remainder).distinct { $0 }
         let summary =
             switch progress {
+            case nil where plans.count > 1 && !remainders.isEmpty:
+                "Erase the deleted records from the topic's log; this is final."
             case nil where plans.count == 1: plans[0].summary
             case nil where plans.contains(where: \.acts.isEmpty):
                 "Erase all that was deleted under this name; this is final."
             case nil: "Erase what \(acts.count) acts keep; this is final."
-            case .done: "The \(noun) is done."
+            case .done: (["The \(noun) is done."] + remainders).joined(separator: " ")
             case .pending(let awaited):
                 "The \(noun) has begun, and waits for: \(awaited.joined(separator: "; "))."
             }
@@ -221,7 +224,7 @@ struct UndoChange: Sendable {
             "missing": lines(plans.flatMap(\.missing)),
             "differences": .array(plans.flatMap(\.differences).map(\.json)),
             "acts": lines(acts + added.map { "\($0)" }), "finished": .bool(progress == .done),
-            "plan_id": .optional(plan.id),
+            "remaining": lines(remainders), "plan_id": .optional(plan.id),
         ])
     }
 }

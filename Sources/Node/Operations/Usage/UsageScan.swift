@@ -28,11 +28,11 @@ struct LogSizes: Sendable {
     private func adding(_ shard: isolated PartitionShard) -> Self {
         var sum = self
         for partition in shard.partitions.values {
-            let held = shard.features.recordHold?.heldBytes(in: partition)
+            let held = shard.features.recordHolds.map { $0.heldBytes(in: partition) }
             var sizes = sum.sizes[partition.directory.topic] ?? Sizes()
             sizes.all += partition.log.byteCount
-            sizes.undo += held?.forUndo ?? 0
-            sizes.heldJobs += held?.forJobs ?? 0
+            sizes.undo += held.map(\.forUndo).max() ?? 0
+            sizes.heldJobs += held.map(\.forJobs).max() ?? 0
             sum.sizes[partition.directory.topic] = sizes
         }
         return sum

@@ -52,7 +52,9 @@ extension Partition {
 
     /// Whether the cluster's limits would have deleted all trimmed records by now.
     private func clusterHasDeleted(_ trimmed: TrimmedRecords, by clock: ClusterClock) -> Bool {
-        guard events.features.recordHold?.lacksNeededRecords(self) != true else { return false }
+        guard !events.features.recordHolds.contains(where: { $0.lacksNeededRecords(self) }) else {
+            return false
+        }
         let (age, bytes) = (
             log.configuration.retentionMilliseconds, log.configuration.retentionBytes
         )

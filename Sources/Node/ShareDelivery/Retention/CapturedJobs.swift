@@ -18,7 +18,8 @@ package final class CapturedJobs: Sendable {
         if PlantedMistake.inForce == .capturedJobsNotKept { return nil }
         #endif
         guard !partition.log.shares.groups.isEmpty,
-            let retention = shard.features.recordHold as? QueueRetention
+            let retention = shard.features.recordHolds.lazy.compactMap({ $0 as? QueueRetention })
+                .first
         else { return nil }
         let needed = retention.firstJob(in: partition, by: shard.localNode.published.current)
         guard needed < partition.log.logEndOffset else { return nil }

@@ -36,7 +36,7 @@ final class QueueRetention: PartitionObserver, RecordHold, @unchecked Sendable {
         let monitor = HoldMonitor(context, shares, staticConfigs: staticConfigs, metrics: metrics)
         let retention = QueueRetention(context, monitor)
         shard.features.add(retention)
-        shard.features.recordHold = retention
+        shard.features.recordHolds.append(retention)
         return retention
     }
 

@@ -10,6 +10,12 @@ import NodeCore
 import Partitions
 import Platform
 
+/// Deletes the files of tables.
+package protocol TableErasure: Sendable {
+    /// What the purge of an act still waits for; it is called on the metadata's leader.
+    func awaited(by act: UndoAct) async -> [String]
+}
+
 /// Removes what is left of purged records from every disk and from the bucket.
 ///
 /// The metadata's leader has each node's ``DiskEraser`` do its part, and then runs the
@@ -25,6 +31,7 @@ package struct Eraser: NodeCallHandler {
     private let disk: DiskEraser
     /// `nil` on a node without an object store.
     private let bucket: BucketEraser?
+    private let tables: any TableErasure
 
     /// `isSettled`: whether the node has stopped every replica that its metadata no longer has.
     package init(
@@ -32,12 +39,14 @@ package struct Eraser: NodeCallHandler {
         maintenance: [ShardMaintenance],
         storage: NodeObjectStorage?,
         recoveryPoints: RecoveryPointService?,
+        tables: any TableErasure,
         staticConfigs: [String: String],
         isSettled: @escaping @Sendable () async -> Bool,
         calls: NodeCallRouter
     ) {
         self.cluster = cluster
         self.maintenance = maintenance
+        self.tables = tables
         self.staticConfigs = staticConfigs
         disk = DiskEraser(
             ErasedNode(cluster: cluster, maintenance: maintenance, isSettled: isSettled)
@@ -105,6 +114,19 @@ package struct Eraser: NodeCallHandler {
     }
 
     private func eraseEverywhere(_ ids: [Int64]) async -> Remarks {
+        let undo = cluster.image.undo
+        var remarks = await eraseRecords(ids.filter { undo[$0]?.deletedTable == nil })
+        for act in ids.compactMap({ undo[$0] }) {
+            // A table is marked for erasure together with its act.
+            let awaited =
+                act.isPurging ? await tables.awaited(by: act) : ["the purge has not begun"]
+            remarks.add(awaited, for: [act.id])
+        }
+        return remarks
+    }
+
+    private func eraseRecords(_ ids: [Int64]) async -> Remarks {
+        guard !ids.isEmpty else { return Remarks() }
         let image = cluster.image
         // Read first: a replica may have downloaded records from an object before that was deleted.
         let erased = await bucket?.erasedActs(in: image.undo) ?? []

@@ -48,6 +48,12 @@ package struct RemainsPurge: Sendable {
             targets.append(target)
             details.append("The records below the start of its partitions.")
         }
+        if let topic = image.topic(name), !targets.contains(where: { $0.topicID == topic.id }),
+            image.tables.all(of: topic.id).contains(where: { $0.state == .erasing })
+        {
+            targets.append(ErasureTarget(topicID: topic.id, isTiered: false))
+            details.append("Its deleted table.")
+        }
         var warnings: [String] = []
         if image.hasForgottenTopics || searchingBucket {
             let hasBucket = image.bucketClaim != nil
@@ -79,6 +85,11 @@ package struct RemainsPurge: Sendable {
         shown.needs = shown.act.destroying + shown.act.expiring
         shown.details = details
         shown.warnings = warnings + (await parts.eraser.consequences(ofPlanned: acts))
+        // The acts of the name are purged together with this plan.
+        let hidden = image.tables.all(of: main.topicID).filter { $0.state == .hidden }
+        if main.movesStart {
+            TablePlanner(act: main, image: image).addRemainingRows(to: &shown, besides: hidden)
+        }
         return Plan(topic: name, targets: targets, shown: shown)
     }
 

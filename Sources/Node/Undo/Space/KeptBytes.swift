@@ -25,6 +25,16 @@ package struct KeptBytes: Sendable {
     ) async {
         let acts = Dictionary(grouping: planned, by: \.topicID)
         for shard in shards { self = await adding(shard, image, acts) }
+        for act in image.undo.all + planned where !act.isPurging {
+            // Only the tables in this node's data directory use its disk.
+            for table in image.tables.all(of: act.topicID)
+            where table.node == shards.first?.localNode.leaders.nodeID
+                && (act.kind == .topicDeletion
+                    ? table.state == .live : act.deletedTable == table.folder)
+            {
+                byAct[act.id, default: 0] += Int(clamping: table.progress.totals.bytes)
+            }
+        }
     }
 
     private func adding(
@@ -39,7 +49,9 @@ package struct KeptBytes: Sendable {
             let acts = undo.acts(of: source ?? partition.topicID)
                 .filter { $0.holdingTopicID == partition.topicID && !$0.isPurging }
             let rest = acts.isEmpty ? partition.log.byteCount : sum.add(partition, acts, now: now)
-            for act in planned[partition.topicID] ?? [] { sum.byAct[act.id, default: 0] += rest }
+            for act in planned[partition.topicID] ?? [] where act.deletedTable == nil {
+                sum.byAct[act.id, default: 0] += rest
+            }
         }
         return sum
     }

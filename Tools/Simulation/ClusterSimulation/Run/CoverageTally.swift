@@ -19,6 +19,7 @@ extension CoverageMark {
             writeAheadLogMarks, raftRuntimeMarks, logStorageMarks, clusterMetadataMarks,
             coordinatorsMarks, objectStorageMarks, nodeMarks, shareDeliveryMarks, registryMarks,
             simulatorMarks, undoWorkloadMarks, writeCachingMarks, bucketReplicationMarks,
+            tableMarks,
         ]
         return modules.joined().map { ($0, $0.count) }
     }

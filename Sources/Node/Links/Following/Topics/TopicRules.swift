@@ -28,7 +28,8 @@ struct TopicRules {
         "remote.storage.enable", "remote.log.copy.disable", "remote.log.delete.on.disable",
         "file.delete.delay.ms", "preallocate", "segment.jitter.ms", "remote.copy.lag.bytes",
         "remote.copy.lag.ms", TopicWriteCaching.key, UndoState.enableKey, ReplicationPath.key,
-        PreferredRack.key,
+        PreferredRack.key, TableSettings.modeKey.name, TableSettings.lagKey.name,
+        TableSettings.retentionKey.name,
     ]
 
     /// Redpanda gives -1 for these where there is no limit.

@@ -1,0 +1,45 @@
+import ClusterMetadata
+import KafkaProtocol
+import LogStorage
+import NodeCore
+import Partitions
+import Platform
+import Synchronization
+
+/// Keeps retention and compaction from removing records that a table has yet to read.
+///
+/// All loops of a node share it. Outdated metadata has lower positions, and so keeps more.
+package final class TableHold: RecordHold {
+    private let published: PublishedImage
+    private let diskIsShort = Atomic(false)
+
+    package init(_ published: PublishedImage) { self.published = published }
+
+    /// While true, only records in the bucket are held, and no table in the data directory grows.
+    var isDiskShort: Bool {
+        get { diskIsShort.load(ordering: .relaxed) }
+        set { diskIsShort.store(newValue, ordering: .relaxed) }
+    }
+
+    package func firstKept(in partition: Partition, from offset: Offset) -> Offset {
+        max(offset, firstNeeded(in: partition, by: published.current))
+    }
+
+    package func firstNeeded(in partition: Partition, by image: MetadataImage) -> Offset {
+        #if CHRONIK_PLANT
+        if PlantedMistake.inForce == .retentionIgnoresTables { return .max }
+        #endif
+        guard image.storedTopic(partition.topicID)?.writesTable == true,
+            !isDiskShort || partition.log.remote.isTiered && !partition.isCompacted
+        else { return .max }
+        return image.tables.live(of: partition.topicID)?.progress[partition.id.partition].next ?? 0
+    }
+
+    package func lacksNeededRecords(_ partition: Partition) -> Bool {
+        firstNeeded(in: partition, by: published.current) < partition.log.logStartOffset
+    }
+
+    package func heldBytes(in partition: Partition) -> (forJobs: Int, forUndo: Int) { (0, 0) }
+
+    package func compactionIsDue(in partition: Partition, before offset: Offset) {}
+}

@@ -1,0 +1,18 @@
+import Iceberg
+import Platform
+
+/// The limits and intervals of a node's tables; only tests change them.
+package struct TableOptions: Sendable {
+    package var upkeep = Upkeep()
+    /// Between two searches of a table's folder for files that are no longer needed.
+    package var sweepInterval = Int64.seconds(600)
+
+    package init() {}
+}
+
+/// Why a table cannot advance now, as a clause for the health.
+package struct TableFailure: Error, CustomStringConvertible {
+    package let description: String
+
+    init(_ description: String) { self.description = description }
+}
