@@ -1,5 +1,6 @@
 // An input's first byte selects what the rest is: 0 a Parquet file, 1 stored columns (the schema, a
-// line feed and the origins), 2 a record batch, and 3 choices of schemas that follow each other.
+// line feed and the origins), 2 a record batch, 3 choices of schemas that follow each other, 4 a
+// table's metadata file, 5 a manifest list, and 6 the inflated entries of a manifest.
 import Bytes
 import FuzzDriver
 import JSONParsing
@@ -8,6 +9,8 @@ import Parquet
 import Platform
 import Schemas
 import TableRows
+
+@testable import Iceberg
 
 func checkMerge(of bytes: ByteSlice) {
     guard let file = try? ParquetFile(bytes), let merged = try? ParquetFile.merged([bytes, bytes])
@@ -114,21 +117,57 @@ let order = try Schema(
 )
 let orders = batch(ids: [1, 2, 1], payload: [2, 2, 7, 2, 2, 97, 4, 1, 0, 0, 0])
 
+let typed = convert(orders) { $0 == .id(1) ? order : nil }
+
+@MainActor
+func version(after contents: TableContents, open: Manifest?) -> VersionDraft.Finished {
+    var draft = VersionDraft(after: contents, totals: .init(), attempt: 7, at: "s3://b/t")
+    let manifests = open.map { [(entry: contents.manifests[0], manifest: $0)] } ?? []
+    draft.append(typed.files, with: typed.columns, to: manifests, Upkeep())
+    return draft.finish(.append, at: 1_000, Upkeep())
+}
+
+var generator = SeededGenerator(seed: 1)
+let empty = TableMetadata(at: "s3://b/t", using: &generator)
+let first = version(after: TableContents(metadata: empty, manifests: []), open: nil)
+
+/// Whatever was read, the upkeep can judge it, and a version can follow it.
+@MainActor
+func checkNextVersion(of contents: TableContents, open: Manifest?) {
+    _ = Upkeep().manifestsToMerge(in: contents) + Upkeep.manifests(of: contents, before: 0)
+    _ = Garbage(head: contents.metadata, base: contents.metadata).verdict(
+        on: first.metadataFile.key
+    )
+    if let open {
+        _ = Upkeep().merges(in: open, of: contents) + [Upkeep.files(of: open, before: 0)]
+    }
+    let objects = version(after: contents, open: open).objects
+    let list = try? ManifestFile.list(decoding: objects[objects.count - 2].bytes)
+    // Forged counts may add up beyond the limit of a manifest list.
+    require(open != nil || list != nil, "the next manifest list cannot be read")
+}
+
 @MainActor
 func seeds() -> [FuzzProgram.Seed] {
-    let (columns, files) = convert(orders) { $0 == .id(1) ? order : nil }
+    let (columns, files) = typed
     let choices = (0..<120).map { (index: Int) in UInt8(truncatingIfNeeded: index * index / 3) }
     return [
         ("parquet", [0] + files[0].bytes.array),
         ("columns", [1] + "\(columns.schema.text)\n\(columns.origins)".utf8),
         ("batch", [2] + orders.bytes.array),
         ("evolution", [3] + choices),
+        ("metadata", [4] + first.objects[3].bytes.array),
+        ("manifest-list", [5] + first.objects[2].bytes.array),
+        (
+            "manifest",
+            [6, 1] + ((try? AvroFile(decoding: first.objects[1].bytes))?.records.array ?? [])
+        ),
     ]
 }
 
 FuzzProgram.run(seeds: seeds) { bytes in
     var input = FuzzInput(bytes)
-    switch input.byte() % 4 {
+    switch input.byte() % 7 {
     case 0: checkMerge(of: input.rest())
     case 1:
         let lines = String(decoding: input.rest().array, as: UTF8.self).split(separator: "\n")
@@ -139,6 +178,22 @@ FuzzProgram.run(seeds: seeds) { bytes in
     case 2:
         guard let batch = try? RecordBatch.framed(input.rest()) else { return }
         _ = convert(batch) { $0 == .id(1) ? order : nil }
-    default: checkEvolution(&input)
+    case 3: checkEvolution(&input)
+    case 4:
+        guard let metadata = try? TableMetadata(decoding: input.rest()) else { return }
+        checkNextVersion(of: TableContents(metadata: metadata, manifests: []), open: nil)
+    case 5:
+        guard let list = try? ManifestFile.list(decoding: input.rest()) else { return }
+        checkNextVersion(
+            of: TableContents(metadata: first.contents.metadata, manifests: list),
+            open: nil
+        )
+    default:
+        let count = Int(input.byte() % 4)
+        let avro = AvroFile(header: [("schema", "{}")], count: count, records: input.rest())
+        guard
+            let manifest = try? Manifest(decoding: avro.encoded(), of: first.contents.manifests[0])
+        else { return }
+        checkNextVersion(of: first.contents, open: manifest)
     }
 }

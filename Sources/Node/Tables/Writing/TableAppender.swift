@@ -20,6 +20,8 @@ struct TableAppender {
     /// timestamps count as scattered, and further days share one file.
     private static let shortCommitsBeforeMixing = 64
     private static let shortCommitRows = 4_096
+    /// With more columns, a small turn holds only a few rows.
+    private static let narrowColumns = 128
 
     /// What the next commit is expected to need.
     private(set) var size = TableMemory.Size.small
@@ -72,8 +74,10 @@ struct TableAppender {
         if open == nil, intake.positions.progress != table.progress {
             _ = try await node.commit(intake.positions.progress, to: table.folder)
         }
+        let isWide = open?.contents.metadata.columns.lastColumnID ?? 0 > Self.narrowColumns
         let isSmall =
-            intake.cut?.reason != .isFull && intake.readBytes < node.memory.bytes(of: .small)
+            intake.cut?.reason != .isFull && !isWide
+            && intake.readBytes < node.memory.bytes(of: .small) / 2
         (size, firstPartition) = (isSmall ? .small : .large, intake.cut?.resumeAt ?? 0)
         return Result(
             isCut: intake.cut != nil,
