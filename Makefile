@@ -47,7 +47,7 @@ TEST_JOBS := $(shell n=$$(nproc); echo $$((n < 5 ? n + (n + 1) / 2 : 8)))
 PYTEST := .venv/bin/python -m pytest -p no:cacheprovider -q
 # The tests with real processes that `make test-all` runs. `make test` has run the tour, and the
 # other marks are those of `make test-long`.
-PYTEST_REST := $(PYTEST) -m 'not (tour or timing or upgrade or install or races)'
+PYTEST_REST := $(PYTEST) -m 'not (tour or timing or upgrade or install or races or long_tables)'
 PYTEST_RELEASE := TEST_SIZE=full CHRONIK_SERVER=$${CHRONIK_SERVER:-$(CURDIR)/.build/release/chronik-server} \
 	CHRONIK_SIM=$${CHRONIK_SIM:-$(CURDIR)/.build/release/chronik-sim} $(PYTEST)
 
@@ -64,7 +64,7 @@ endef
 	build-tests check test test-all test-long test-core test-first-seeds test-tour test-simulation-long \
 	test-unit test-integration test-seeds test-swift test-simulation test-planted simulate fuzz test-clients \
 	test-compatibility test-cluster test-cluster-long test-timing test-upgrade test-embedding docs site \
-	test-object-storage test-clients-bucket test-packaging test-install package image release install soak console-picture \
+	test-object-storage test-tables test-clients-bucket test-packaging test-install package image release install soak console-picture \
 	test-mutations test-races test-release lint lint-planted format clean
 
 help: ## what each target does
@@ -142,7 +142,7 @@ test-long: ## before a release: all tests at full size, timing, upgrade, S3 serv
 		LINK_SEEDS=$${LINK_SEEDS:-1000} SWARM_SEEDS=$${SWARM_SEEDS:-2000} MUTATIONS=$${MUTATIONS:-5000} \
 		scripts/stages setup setup-all-tests programs test-mutations build-tests test-swift \
 		'build test-simulation-long test-planted | fuzz' \
-		test-release test-timing test-upgrade test-install test-object-storage test-races test-cluster-long
+		test-release test-timing test-upgrade test-install test-object-storage test-tables test-races test-cluster-long
 
 # Their stages
 
@@ -251,6 +251,10 @@ test-object-storage: setup-all-tests build ## tiering, restores and replication 
 			$(PYTEST_RELEASE) -m object_storage Tests/Cluster || exit 1; \
 	done
 	$(MAKE) --no-print-directory test-clients-bucket
+
+test-tables: setup-all-tests build ## ClickHouse, Polars and DuckDB read tables, and one table gets 1,440 commits
+	@scripts/setup --table-readers
+	$(PYTEST_RELEASE) -m long_tables Tests/Cluster
 
 test-timing: setup-all-tests build ## bounds on wall-clock time, one test at a time; needs an idle machine
 	$(PYTEST_RELEASE) -m timing Tests/Clients
