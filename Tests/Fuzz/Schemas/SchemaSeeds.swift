@@ -17,6 +17,17 @@ enum SchemaSeeds {
                 #"{"n":{"m":{},"d":-1.28},"m":{"k":[1e-7,"NaN"]},"d":12.5}"#
             ),
             seed(
+                "avro-times",
+                .avro,
+                #"""
+                {"type":"map","values":["null",{"type":"int","logicalType":"date"},{"type":"long",\#
+                "logicalType":"timestamp-millis"},{"type":"array","items":{"type":"int",\#
+                "logicalType":"time-millis"}},"D"]}
+                """#,
+                #"{"type":"fixed","name":"D","size":12,"logicalType":"duration"}"#,
+                #"{"a":{"int":2932896},"b":{"long":1},"c":{"array":[5]},"d":{"D":"abcdefghijkl"},"e":null}"#
+            ),
+            seed(
                 "avro-reference",
                 .avro,
                 #"{"type":"array","items":["E","float","int","boolean",{"type":"fixed","name":"F","size":2}]}"#,
