@@ -23,7 +23,7 @@ struct Evolution {
         lastID = columns.lastColumnID
         size = columns.size
         guard case .record(let fields) = type.shape else { return }
-        let evolved = evolve(columns.fields, for: fields, pathBytes: 0)
+        let evolved = evolve(columns.fields, for: fields, pathBytes: 0, mayRename: true)
         self.columns.fields = evolved
         if evolved != columns.fields { self.columns.schemaID += 1 }
     }
@@ -31,7 +31,8 @@ struct Evolution {
     private mutating func evolve(
         _ existing: [ParquetField],
         for fields: [ValueField],
-        pathBytes: Int
+        pathBytes: Int,
+        mayRename: Bool
     ) -> [ParquetField] {
         var result = existing
         let matches = FieldMatching(fields, existing, in: columns, from: source).columnIndexes
@@ -42,7 +43,9 @@ struct Evolution {
                 added.append(field)
                 continue
             }
-            if noteUse(of: existing[index], by: field) { renamed.append((index, field.name)) }
+            if noteUse(of: existing[index], by: field, mayRename: mayRename) {
+                renamed.append((index, field.name))
+            }
         }
         // Former names are free at once, so that two fields can swap theirs.
         let kept = existing.indices.filter { index in !renamed.contains { $0.index == index } }
@@ -55,7 +58,7 @@ struct Evolution {
             result[rename.index].name = name
         }
         for case (let field, let index?) in zip(fields, matches) {
-            evolve(&result[index], for: field.type, pathBytes: pathBytes)
+            evolve(&result[index], for: field.type, pathBytes: pathBytes, mayRename: mayRename)
         }
         for (field, name) in zip(added, assigned.dropFirst(renamed.count)) {
             if let column = add(field, named: name, pathBytes: pathBytes) { result.append(column) }
@@ -63,28 +66,42 @@ struct Evolution {
         return result
     }
 
-    private mutating func evolve(_ column: inout ParquetField, for type: ValueType, pathBytes: Int)
-    {
+    private mutating func evolve(
+        _ column: inout ParquetField,
+        for type: ValueType,
+        pathBytes: Int,
+        mayRename: Bool
+    ) {
         fieldIDs[type.id] = column.id
         let pathBytes = pathBytes + column.nameBytes
+        // Within a list or map of lists or maps, pyiceberg 0.12 finds fields by name and not by id.
+        // It would read a renamed field as null in all earlier rows.
+        let mayRename =
+            mayRename && !(column.isCollection && column.children.contains(where: \.isCollection))
         switch (column.content, type.shape) {
         case (.primitive(let current), .leaf(let leaf)):
             column.content = .primitive(current.widened(for: leaf) ?? current)
         case (.structure(let existing), .record(let fields)):
-            column.content = .structure(evolve(existing, for: fields, pathBytes: pathBytes))
+            column.content = .structure(
+                evolve(existing, for: fields, pathBytes: pathBytes, mayRename: mayRename)
+            )
         case (.list(var element), .list(let item)):
-            evolve(&element, for: item, pathBytes: pathBytes)
+            evolve(&element, for: item, pathBytes: pathBytes, mayRename: mayRename)
             column.content = .list(element: element)
         case (.map(let key, var value), .map(let keyType, let valueType)):
             fieldIDs[keyType.id] = key.id
-            evolve(&value, for: valueType, pathBytes: pathBytes)
+            evolve(&value, for: valueType, pathBytes: pathBytes, mayRename: mayRename)
             column.content = .map(key: key, value: value)
         default: preconditionFailure("field \(column.id) was matched with another kind of type")
         }
     }
 
     /// Updates the column's origin, and returns whether the column takes the field's name.
-    private mutating func noteUse(of column: ParquetField, by field: ValueField) -> Bool {
+    private mutating func noteUse(
+        of column: ParquetField,
+        by field: ValueField,
+        mayRename: Bool
+    ) -> Bool {
         guard var origin = columns.fieldOrigins[column.id] else { return false }
         defer { columns.fieldOrigins[column.id] = origin }
         guard origin.owner == source.type else {
@@ -95,7 +112,7 @@ struct Evolution {
         let isNew = name != former && !origin.otherNames.contains(name)
         let growth = isNew ? Self.renameBytes * column.fieldCount : 0
         let isRenamed =
-            isNew && source.schemaID ?? .max >= origin.namedBy
+            mayRename && isNew && source.schemaID ?? .max >= origin.namedBy
             && remember(former, in: &origin, reserving: growth)
         if isRenamed {
             origin.name = name
@@ -188,5 +205,12 @@ private struct NewColumn {
 }
 
 extension ParquetField {
+    fileprivate var isCollection: Bool {
+        switch content {
+        case .list, .map: true
+        case .primitive, .structure: false
+        }
+    }
+
     fileprivate var fieldCount: Int { children.reduce(1) { $0 + $1.fieldCount } }
 }

@@ -75,6 +75,18 @@ struct EvolutionTests {
         expectEqual(try table.numbers("b"), [5, nil])
     }
 
+    @Test func `a field within a list of lists keeps its name`() throws {
+        func schema(_ field: String) -> String {
+            let (inner, outer) = (record(field, named: "I"), record(field, named: "O"))
+            return record("one:\(array(outer))", "two:\(array(array(inner)))")
+        }
+        var table = Table()
+        let old = try table.value(#"{"one":[],"two":[]}"#, id: 1, .avro, schema("a:int"))
+        let new = try table.value(#"{"one":[],"two":[]}"#, id: 2, .avro, schema("b/a:long"))
+        try table.append(old, new, old, new)
+        expectEqual(table.layout, "one:[{b:long}] two:[[{a:long}]]")
+    }
+
     @Test func `record types share a column, which is then not renamed`() throws {
         var table = Table()
         let order = try table.value(#"{"name":"o"}"#, id: 1, .avro, record("name:string"))
@@ -131,11 +143,11 @@ struct EvolutionTests {
             try table.value(#"{"m":{}}"#, id: 2, .avro, schema("c:int", "b/a:double")),
             old
         )
-        expectEqual(table.layout, "m:[string:[{b:double c:int}]]")
+        expectEqual(table.layout, "m:[string:[{a:double c:int}]]")
         let absent = try table.entries("m.key_value.value.list.element.c")
         expectEqual(absent.map(\.repetition), [0, 0, 2, 1])
         expectEqual(absent.map(\.definition), [1, 5, 5, 3])
-        let widened = try table.numbers("m.key_value.value.list.element.b").compactMap { $0 }
+        let widened = try table.numbers("m.key_value.value.list.element.a").compactMap { $0 }
         expectEqual(widened.map { Double(bitPattern: UInt64($0)) }, [1, 2])
     }
 
