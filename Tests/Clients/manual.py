@@ -44,6 +44,11 @@ NOT_RUN_COMMANDS = [
     "await consumer.run({ eachMessage: async ({ message }) => console.log(`${message.value}`) });",
     # Tests/Clients/test_command_files.py applies these documents.
     "        operations: [All]",
+    # Tests/Cluster/test_table_readers.py makes these calls, with readers that only it installs.
+    "print(polars.scan_iceberg(table.metadata_location).collect())",
+    "print(chdb.query(f\"select * from icebergLocal('{folder}')\"))",
+    'print(duckdb.execute("select kafka_offset, kafka_value from read_parquet(?,'
+    ' union_by_name = true)", [files]).fetchall())',
     # These need a container engine or Kubernetes.
     "docker load -i dist/chronik-0.6.0-image-amd64.tar",
     "docker run --rm -p 127.0.0.1:9092:9092 -p 127.0.0.1:9644:9644 -p 127.0.0.1:8081:8081"
@@ -63,6 +68,9 @@ NOT_RUN_COMMANDS = [
 GUIDES = ("tutorial.md#", "operations.md#", "moving-from-kafka.md#", "standby.md#")
 GUIDES += ("adding-nodes.md#", "removing-nodes.md#", "replacing-a-disk.md#", "restarting.md#")
 GUIDES += ("backup.md#Taking a backup",)
+# test_readme.py follows this page, whose sections build on each other.
+TABLES = "tables.md#"
+GUIDES += (TABLES,)
 SHORTER_RUNS = {"--duration 10s": "--duration 1s", "--rate 10000": "--rate 1000"}
 SHORTER_RUNS |= {"--records 1000000": "--records 5000"}
 # Debian's Sarama has the import path of its first owner. Optimizing it would only cost time.
@@ -72,6 +80,7 @@ GO111MODULE=off GOPATH=/usr/share/gocode GOCACHE='{ROOT}/.build/go-cache' \\
 BASH = ["bash", "-euo", "pipefail", "-c"]
 # Each takes a block's text as its last argument.
 INTERPRETERS = {"go": [*BASH, RUN_GO], "python": [sys.executable, "-c"], "sh": BASH}
+INTERPRETERS["sql"] = [sys.executable, ROOT / "Tests/Clients/manual_sql.py"]
 
 # What the examples of a section need, which decides the test that runs them.
 BROKER, CLUSTER, ROLLING, SIMULATOR = "broker", "cluster", "rolling restarts", "simulator"
@@ -145,6 +154,7 @@ def run_section(section, folder, replacements, before=lambda block: None):
     """Runs the examples of a section in order, in a folder that stands in for the checkout.
 
     A `toml` block becomes chronik.toml, and a `text` block is the output of the block before it.
+    A `section` that ends with `#` is the whole page.
     """
     (folder / "docs/reference").mkdir(parents=True)
     for name in ("Makefile", "scripts"):
@@ -156,7 +166,8 @@ def run_section(section, folder, replacements, before=lambda block: None):
     }
     printed = None
     for block in BLOCKS:
-        if block.section != section or not block.is_run:
+        page = block.section.partition("#")[0]
+        if section not in (block.section, f"{page}#") or not block.is_run:
             continue
         before(block)
         if block.language == "text":

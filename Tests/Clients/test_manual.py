@@ -149,8 +149,9 @@ def test_the_page_of_topic_keys_has_every_key_and_says_which_have_no_effect():
         for part in ("key", "value")
         for name in ("schema.validation", "subject.name.strategy")
     ]
+    of_tables = re.findall(r'ConfigurationKey\(\s*"(.+?)"', source("TableSettings.swift"))
     keys = {
-        "Keys": [*validation, "confluent.schema.validation.context.name"],
+        "Keys": [*validation, "confluent.schema.validation.context.name", *of_tables],
         "Keys without effect": [],
     }
     for entry in entries:

@@ -11,10 +11,13 @@ import yaml
 from confluent_kafka.admin import AdminClient, ConfigResource, NewTopic
 
 import manual
+import tables
 from broker import ENVIRONMENT, ROOT, SERVER, Broker
+from command import Chronik
 from http_api import HTTPBroker
 from manual import BLOCK_SECONDS, BLOCKS, PAGES
 from ports import free_address
+from waiting import eventually
 
 # Properties of clients, which are no settings of the broker.
 CLIENT_PROPERTIES = {
@@ -42,6 +45,26 @@ def test_examples_over_http_run_and_print_what_is_shown(section, tmp_path):
     with HTTPBroker(tmp_path / "data", "offsets.topic.num.partitions=1") as broker:
         addresses = {"127.0.0.1:9092": broker.address, "127.0.0.1:8082": broker.http_address}
         manual.run_section(section, tmp_path, addresses)
+
+
+def test_the_guide_to_tables_runs_and_prints_what_is_shown(tmp_path):
+    with HTTPBroker(tmp_path / "data") as broker:
+        chronik, stored = Chronik(CHRONIK_BROKERS=broker.address), tables.Tables(broker.data_dir)
+
+        def is_published(table):
+            found = stored.open(table["topic"])
+            return found and table["lag"] == 0 and tables.row_count(found) == table["rows"]
+
+        def wait_for_the_tables(block):
+            if block.language != "text":
+                eventually(
+                    lambda: all(map(is_published, chronik.json("table", "list"))),
+                    f"the tables have all records before {block.place}",
+                )
+
+        addresses = {"127.0.0.1:9092": broker.address, "127.0.0.1:8082": broker.http_address}
+        manual.run_section(manual.TABLES, tmp_path, addresses, wait_for_the_tables)
+        assert stored.files("clicks") == set()
 
 
 def in_the_tour_if_of_the_readme(section):
@@ -126,7 +149,12 @@ def test_the_reference_is_the_server_s_own():
 
 
 # Settings of consumers.
-CLIENT_PROPERTIES |= {"group.instance.id", "group.protocol", "group.remote.assignor", "max.poll.interval.ms"}
+CLIENT_PROPERTIES |= {
+    "group.instance.id",
+    "group.protocol",
+    "group.remote.assignor",
+    "max.poll.interval.ms",
+}
 # Settings of producers.
 CLIENT_PROPERTIES |= {"connections.max.idle.ms", "linger.ms", "metadata.max.age.ms"}
 CLIENT_PROPERTIES |= {"batch.size", "buffer.memory", "max.request.size"}
@@ -135,17 +163,37 @@ CLIENT_PROPERTIES |= {"client.rack", "partitioner.rack.aware"}
 # Of moving applications to another cluster.
 CLIENT_PROPERTIES |= {"application.id", "bootstrap.servers"}
 # Of logins with tokens.
-CLIENT_PROPERTIES |= {"aws.credentials.endpoint", "aws.credentials.service", "aws.region", "https.ca.location"}
+CLIENT_PROPERTIES |= {
+    "aws.credentials.endpoint",
+    "aws.credentials.service",
+    "aws.region",
+    "https.ca.location",
+}
 CLIENT_PROPERTIES |= {"sasl.login.callback.handler.class", "sasl.mechanism"}
 CLIENT_PROPERTIES |= {
     f"sasl.oauthbearer.{key}"
-    for key in ("client.credentials.client.id", "client.credentials.client.secret", "client.id", "client.secret",
-                "extensions", "header.urlencode", "scope", "token.endpoint.url")
+    for key in (
+        "client.credentials.client.id",
+        "client.credentials.client.secret",
+        "client.id",
+        "client.secret",
+        "extensions",
+        "header.urlencode",
+        "scope",
+        "token.endpoint.url",
+    )
 }
 CLIENT_PROPERTIES |= {
     f"oauth.{key}"
-    for key in ("audience", "client.id", "client.secret", "scope", "ssl.truststore.location",
-                "ssl.truststore.type", "token.endpoint.uri")
+    for key in (
+        "audience",
+        "client.id",
+        "client.secret",
+        "scope",
+        "ssl.truststore.location",
+        "ssl.truststore.type",
+        "token.endpoint.uri",
+    )
 }
 # Of clients of the schema registry.
 CLIENT_PROPERTIES |= {"normalize.schemas", "use.latest.version"}
@@ -164,12 +212,21 @@ CLIENT_PROPERTIES |= {"sasl.kerberos.keytab", "sasl.kerberos.principal"}
 KAFKA_ONLY = {"authorizer.class.name", "controller.quorum.voters", "security.inter.broker.protocol"}
 KAFKA_ONLY |= {
     "delegation.token.expiry.check.interval.ms",
-    "client.quota.callback.class", "control.plane.listener.name", "inter.broker.listener.name",
-    "log.cleaner.enable", "log.message.timestamp.difference.max.ms", "max.connection.creation.rate",
-    "quota.consumer.default", "quota.producer.default", "remote.log.storage.system.enable",
+    "client.quota.callback.class",
+    "control.plane.listener.name",
+    "inter.broker.listener.name",
+    "log.cleaner.enable",
+    "log.message.timestamp.difference.max.ms",
+    "max.connection.creation.rate",
+    "quota.consumer.default",
+    "quota.producer.default",
+    "remote.log.storage.system.enable",
     "transaction.state.log.min.isr",
-    "cordoned.log.dirs", "log.cleaner.io.max.bytes.per.second", "principal.builder.class",
-    "queued.max.request.bytes", "group.share.assignors",
+    "cordoned.log.dirs",
+    "log.cleaner.io.max.bytes.per.second",
+    "principal.builder.class",
+    "queued.max.request.bytes",
+    "group.share.assignors",
 }
 # The feature's name in ApiVersions, and a topic key that is described only where it is set.
 UNLISTED = {"chronik.version", "internal.segment.bytes"}
@@ -200,6 +257,8 @@ UNLISTED |= {
 }
 # Likewise the topic keys for racks.
 UNLISTED |= {"preferred.leader.rack", "replication.path"}
+# And those for tables.
+UNLISTED |= {"iceberg.mode", "iceberg.retention.ms", "iceberg.target.lag.ms"}
 # The keys and features of share groups and streams groups.
 UNLISTED |= {
     "errors.deadletterqueue.auto.create.topics.enable",
@@ -266,7 +325,9 @@ def chart_values():
 
 
 def is_file(name):
-    return name.endswith((".swift", ".py", ".toml", ".md", ".properties", ".metadata", ".wal", ".json"))
+    return name.endswith(
+        (".swift", ".py", ".toml", ".md", ".properties", ".metadata", ".wal", ".json")
+    )
 
 
 def test_the_limits_are_the_defaults():
@@ -284,7 +345,9 @@ def test_the_limits_are_the_defaults():
 @pytest.fixture(scope="module")
 def variables():
     variables = {f"CHRONIK_{key.upper().replace('.', '_')}" for key in reference()[1]}
-    for source in [path for folder in ("Tests", "Sources", "Tools") for path in (ROOT / folder).rglob("*")]:
+    for source in [
+        path for folder in ("Tests", "Sources", "Tools") for path in (ROOT / folder).rglob("*")
+    ]:
         if source.suffix in (".py", ".swift") and source != pathlib.Path(__file__).resolve():
             variables |= set(re.findall(r"CHRONIK_[A-Z_]+", source.read_text()))
     return variables

@@ -796,3 +796,62 @@ tests:
               summary: "The HTTP port of node a uses over 90% of its memory."
               remedy: "Spread the clients over more nodes, or raise memory.bytes."
               runbook: "chronik runbook ChronikHTTPMemoryFull"
+
+  - interval: 1m
+    input_series:
+      - series: 'chronik_node_conditions{job="chronik", instance="a", kind="table_stalled", severity="warning"}'
+        values: 2x60
+      - series: 'chronik_node_conditions{job="chronik", instance="b", kind="table_stalled", severity="warning"}'
+        values: 1x5 stale
+      - series: 'chronik_node_conditions{job="chronik", instance="c", kind="table_moved", severity="warning"}'
+        values: 1x60
+    alert_rule_test:
+      - {alertname: ChronikTableStalled, eval_time: 9m}
+      - alertname: ChronikTableStalled
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: chronik, instance: a}
+            exp_annotations:
+              summary: "Node a has a stalled Iceberg table."
+              remedy: "Run chronik cluster health; it names the table and the cause."
+              runbook: "chronik runbook ChronikTableStalled"
+
+  - interval: 1m
+    input_series:
+      - series: 'chronik_table_overdue_seconds{job="chronik", instance="a", topic="t"}'
+        values: 0+60x60
+      - series: 'chronik_table_overdue_seconds{job="chronik", instance="a", topic="caught-up"}'
+        values: 0+60x20 0x40
+    alert_rule_test:
+      - {alertname: ChronikTableBehind, eval_time: 29m}
+      - alertname: ChronikTableBehind
+        eval_time: 32m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: chronik, topic: t}
+            exp_annotations:
+              summary: "The table of t is over 30 minutes behind its target lag."
+              remedy: "Run chronik table describe, and see whether its lag falls; retention waits for it."
+              runbook: "chronik runbook ChronikTableBehind"
+
+  # Both tables get a new writer. That of t records a gap, and the other has an old one.
+  - interval: 1m
+    input_series:
+      - series: 'chronik_table_recent_gaps{job="chronik", instance="a", topic="t"}'
+        values: 0x9 stale
+      - series: 'chronik_table_recent_gaps{job="chronik", instance="b", topic="t"}'
+        values: _x10 1x80
+      - series: 'chronik_table_recent_gaps{job="chronik", instance="a", topic="old"}'
+        values: 1x9 stale
+      - series: 'chronik_table_recent_gaps{job="chronik", instance="b", topic="old"}'
+        values: _x10 1x80
+    alert_rule_test:
+      - {alertname: ChronikTableGap, eval_time: 9m}
+      - alertname: ChronikTableGap
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: chronik, topic: t}
+            exp_annotations:
+              summary: "The table of t recorded a gap in the last hour."
+              remedy: "Run chronik table describe; chronik undo topic may bring deleted records back."
+              runbook: "chronik runbook ChronikTableGap"
+      - {alertname: ChronikTableGap, eval_time: 75m}

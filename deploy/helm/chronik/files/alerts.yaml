@@ -452,3 +452,34 @@ groups:
           summary: "Group {{ $labels.consumergroup }} rebalances more than once a minute."
           remedy: "Its coordinator's log says which members leave; check their max.poll.interval.ms and group.instance.id."
           runbook: "chronik runbook ChronikGroupRebalancesOften"
+
+      - alert: ChronikTableStalled
+        expr: max by (job, instance) (chronik_node_conditions{kind="table_stalled"}) > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Node {{ $labels.instance }} has a stalled Iceberg table."
+          remedy: "Run chronik cluster health; it names the table and the cause."
+          runbook: "chronik runbook ChronikTableStalled"
+
+      - alert: ChronikTableBehind
+        expr: max by (job, topic) (chronik_table_overdue_seconds) > 1800
+        labels:
+          severity: warning
+        annotations:
+          summary: "The table of {{ $labels.topic }} is over 30 minutes behind its target lag."
+          remedy: "Run chronik table describe, and see whether its lag falls; retention waits for it."
+          runbook: "chronik runbook ChronikTableBehind"
+
+      - alert: ChronikTableGap
+        # The series moves with the table's writer, and counts a gap for a week.
+        expr: >-
+          max by (job, topic) (chronik_table_recent_gaps)
+          > min by (job, topic) (min_over_time(chronik_table_recent_gaps[1h]))
+        labels:
+          severity: warning
+        annotations:
+          summary: "The table of {{ $labels.topic }} recorded a gap in the last hour."
+          remedy: "Run chronik table describe; chronik undo topic may bring deleted records back."
+          runbook: "chronik runbook ChronikTableGap"
