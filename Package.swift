@@ -276,12 +276,6 @@ let package = Package(
             swiftSettings: strict
         ),
         .executableTarget(
-            name: "table-probe",
-            dependencies: ["TableRows"],
-            path: "Tests/Kafka/TableProbe",
-            swiftSettings: strict
-        ),
-        .executableTarget(
             name: "replicated-kv",
             dependencies: ["Bytes", "Raft", "RaftRuntime", "RaftTransport"],
             path: "Examples/ReplicatedKV",

@@ -15,6 +15,7 @@ import { quotasPage } from "./pages/quotas.js";
 import { runbookPage, runbooksPage } from "./pages/runbooks.js";
 import { schemasPage, subjectPage } from "./pages/schemas.js";
 import { aclsPage, usersPage } from "./pages/security.js";
+import { tablePage, tablesPage } from "./pages/tables.js";
 import { tieringPage } from "./pages/tiering.js";
 import { tokensPage } from "./pages/tokens.js";
 import { topicPage } from "./pages/topic.js";
@@ -48,6 +49,7 @@ const MENU = {
     Data: [
         { id: "topics", title: "Topics", page: topicsPage, item: topicPage },
         { id: "groups", title: "Groups", page: groupsPage, item: groupPage },
+        { id: "tables", title: "Tables", page: tablesPage, item: tablePage },
         {
             id: "schemas", title: "Schemas", page: schemasPage, item: subjectPage,
             needs: "describe_schemas",

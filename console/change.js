@@ -91,7 +91,11 @@ export function openChange(change) {
         const now = state;
         if (now.is === "done") {
             return [
-                notice("good", now.outcome.summary),
+                // The summary of a purge names the rows that a table keeps.
+                notice(now.outcome.remaining?.length ? "warning" : "good",
+                    withCommands(now.outcome.summary)),
+                !now.outcome.finished
+                    && now.outcome.remaining?.map((one) => notice("warning", withCommands(one))),
                 // A change without a confirmation has not shown its plan.
                 now.outcome.plan_id === null
                     && now.outcome.warnings.map((warning) => notice("warning", warning)),

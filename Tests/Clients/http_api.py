@@ -78,7 +78,9 @@ class Response(NamedTuple):
     @property
     def code(self):
         """The error's code, or the status of a success."""
-        return self.body["error_code"] if self.status >= 400 else self.status
+        if self.status < 400 or not self.body:
+            return self.status
+        return self.body["error"]["code"] if "error" in self.body else self.body["error_code"]
 
     def ok(self):
         assert self.status in (200, 204), self.body
@@ -90,7 +92,8 @@ def check(method, path, query, body, response):
         assert str(response.code).startswith(str(response.status))
     if not (template := template_of(method, path)):
         assert response.status in (404, 405), f"the description lacks {method} {path}"
-        return validate(response.body, {"$ref": "#/components/schemas/Error"})
+        schema = "CatalogError" if path.startswith("/iceberg") else "Error"
+        return validate(response.body, {"$ref": f"#/components/schemas/{schema}"})
     operation = DOCUMENT["paths"][template][method.lower()]
     assert str(response.status) in operation["responses"], response
     described = resolved(operation["responses"][str(response.status)])

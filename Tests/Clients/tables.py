@@ -1,6 +1,7 @@
 """Reads the Iceberg tables of topics with pyiceberg, and compares them with the topics."""
 
 import collections
+import os
 import pathlib
 import re
 import uuid
@@ -12,6 +13,9 @@ from pyiceberg.table import StaticTable
 
 import s3_servers
 from waiting import SECONDS, eventually
+
+# The S3 library of pyarrow would otherwise ask the metadata service of EC2 for a region.
+os.environ["AWS_EC2_METADATA_DISABLED"] = "true"
 
 HINT = "metadata/version-hint.text"
 # The keys of a topic whose table follows it closely.

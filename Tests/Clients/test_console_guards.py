@@ -56,9 +56,12 @@ def test_other_sites_neither_read_nor_write(node):
         {"Host": rebound, "Origin": f"http://{rebound}", "Sec-Fetch-Site": "same-origin"},
     ]:
         for method, path, body in [
-            ("GET", "topics/t/records", None), ("GET", "session", None),
-            ("POST", "group/reset", RESET), ("POST", "session", {"token": TOKEN}),
-            ("DELETE", "session", None), ("OPTIONS", "group/reset", None),
+            ("GET", "topics/t/records", None),
+            ("GET", "session", None),
+            ("POST", "group/reset", RESET),
+            ("POST", "session", {"token": TOKEN}),
+            ("DELETE", "session", None),
+            ("OPTIONS", "group/reset", None),
         ]:
             assert caller.request(method, f"/api/v1/{path}", body, foreign)[0] == 403, foreign
             assert not [name for name in caller.last if name.lower().startswith("access-control")]
@@ -85,12 +88,21 @@ def test_no_response_can_be_framed_embedded_or_cached(node, path):
 def test_a_bad_parameter_is_named(node):
     caller = Caller(node.admin_address)
     for path, name, value in [
-        ("topics", "limit", 0), ("topics", "limit", 10_001), ("topics", "skip", -1),
-        ("topics", "sort", "colour"), ("topics", "internal", "yes"), ("topics", "limt", 1),
-        ("topics", "limit", [1, 2]), ("groups", "search", "x" * 257), ("nodes", "id", 1),
-        ("topics/t/records", "limit", "9" * 30), ("topics/t/records", "from", "here"),
-        ("topics/t/records", "cursor", "0:1,"), ("topics/t/records", "cursor", "0:-2"),
-        ("topics/t/records", "cursor", ""), ("topics/t/records", "max_bytes", 0),
+        ("topics", "limit", 0),
+        ("topics", "limit", 10_001),
+        ("topics", "skip", -1),
+        ("topics", "sort", "colour"),
+        ("topics", "internal", "yes"),
+        ("topics", "limt", 1),
+        ("topics", "limit", [1, 2]),
+        ("groups", "search", "x" * 257),
+        ("nodes", "id", 1),
+        ("topics/t/records", "limit", "9" * 30),
+        ("topics/t/records", "from", "here"),
+        ("topics/t/records", "cursor", "0:1,"),
+        ("topics/t/records", "cursor", "0:-2"),
+        ("topics/t/records", "cursor", ""),
+        ("topics/t/records", "max_bytes", 0),
     ]:
         status, error = caller.request("GET", f"/api/v1/{path}", **{name: value})
         assert status == 400 and name in error["error"], (name, error)
@@ -100,8 +112,17 @@ def test_a_bad_parameter_is_named(node):
     assert caller.status("topics/t/records", partition=1) == 404
     assert caller.status("topics/t/records", cursor="-1:0") == 404
     assert caller.get("topics/t/records", cursor=f"0:{2**63 - 1}")["records"] == []
-    for body in [b"", b"[]", b"{", b"\xff", b"[" * 4_000, {**RESET, "dry_run": "true"},
-                 {**RESET, "partitions": []}, {**RESET, "to": "time"}, {**RESET, "more": 1}]:
+    for body in [
+        b"",
+        b"[]",
+        b"{",
+        b"\xff",
+        b"[" * 4_000,
+        {**RESET, "dry_run": "true"},
+        {**RESET, "partitions": []},
+        {**RESET, "to": "time"},
+        {**RESET, "more": 1},
+    ]:
         assert caller.request("POST", "/api/v1/group/reset", body)[0] == 400, body
     assert caller.request("POST", "/api/v1/group/reset", b" " * 5_000)[0] == 413
     assert caller.status("group/reset") == 405 and caller.last["Allow"] == "POST"
@@ -146,9 +167,15 @@ def test_the_token_shows_figures_and_no_data(start, tmp_path):
     (tmp_path / "token").write_text(TOKEN)
     authority = Authority(tmp_path)
     server = authority.server()
-    broker = start("--admin-token-file", str(tmp_path / "token"), "--admin-console-writers=all",
-                   "--admin-tls-cert-file", str(server.certificate),
-                   "--admin-tls-key-file", str(server.key))
+    broker = start(
+        "--admin-token-file",
+        str(tmp_path / "token"),
+        "--admin-console-writers=all",
+        "--admin-tls-cert-file",
+        str(server.certificate),
+        "--admin-tls-key-file",
+        str(server.key),
+    )
     produce(broker)
     caller = Caller(broker.admin_address, ssl.create_default_context(cafile=authority.certificate))
     assert caller.get("session")["caller"] is None
@@ -170,6 +197,9 @@ def test_the_token_shows_figures_and_no_data(start, tmp_path):
         for path, body in CHANGES.items():
             status, error = caller.change(path, **body)
             assert status == 403 and "admin token" in error["error"], path
+        assert caller.get("tables") == {"total": 0, "tables": []}
+        status, error = caller.change("table/delete", topic="t")
+        assert status == 403 and "admin token" in error["error"]
 
 
 def test_a_setting_turns_the_console_off(start):

@@ -55,10 +55,13 @@ FOR_EVER = {"retention.ms": "-1"}
 @pytest.fixture(scope="module")
 def node(tmp_path_factory):
     settings = (
-        "auto.create.topics.enable=false", "offsets.topic.num.partitions=1",
-        "transaction.state.log.num.partitions=1", "log.retention.check.interval.ms=200",
+        "auto.create.topics.enable=false",
+        "offsets.topic.num.partitions=1",
+        "transaction.state.log.num.partitions=1",
+        "log.retention.check.interval.ms=200",
         "admin.console.writers=all",
-        "group.consumer.min.heartbeat.interval.ms=100", "group.consumer.heartbeat.interval.ms=200",
+        "group.consumer.min.heartbeat.interval.ms=100",
+        "group.consumer.heartbeat.interval.ms=200",
     )
     with HTTPBroker(tmp_path_factory.mktemp("data"), *settings) as node:
         yield node
@@ -87,7 +90,7 @@ def assert_sample(message, format, key_id, value_id):
         prefix = struct.pack(">bi", 0, schema_id) if format in SCHEMAS else b""
         if format.startswith("json"):
             assert found.startswith(prefix)
-            assert json.loads(found[len(prefix):]) == SAMPLES[format][0]
+            assert json.loads(found[len(prefix) :]) == SAMPLES[format][0]
         else:
             assert found == prefix + SAMPLES[format][1]
 
@@ -152,7 +155,8 @@ def test_every_route_responds_as_it_is_described(port, kafka, topic):
     [committed] = consumer.get("offsets", partitions=[place]).ok()["offsets"]
     assert committed == place | {"offset": 2, "metadata": "Zoë"}
     consumer.delete().ok()
-    assert port.served == OPERATIONS
+    # test_table_catalog.py has the catalog.
+    assert port.served == {one for one in OPERATIONS if not one[1].startswith("/iceberg/")}
 
 
 def test_what_does_not_exist_has_its_own_error(port, kafka, topic):
@@ -196,7 +200,8 @@ def test_each_type_of_version_3_is_stored_with_its_headers_and_time(port, kafka,
     part |= {"schema": SCHEMAS[format]} if format in SCHEMAS else {}
     headers = [{"name": "trace", "value": b64(b"7")}, {"name": "trace", "value": None}]
     said = port.produce_v3(
-        topic, key=part, value=part, headers=headers, timestamp="2026-01-31T12:00:00.250Z").ok()
+        topic, key=part, value=part, headers=headers, timestamp="2026-01-31T12:00:00.250Z"
+    ).ok()
     [message] = kafka.stored(topic).values()
     assert_sample(message, format, said["key"].get("schema_id"), said["value"].get("schema_id"))
     assert (said["offset"], said["timestamp"]) == (0, "2026-01-31T12:00:00.250Z")
@@ -248,7 +253,8 @@ def test_keys_are_placed_as_javas_producer_places_them(port, kafka, topic):
     producer = Producer(kafka.settings | {"partitioner": "murmur2_random"})
     for key in keys:
         producer.produce(
-            topic, b"", key, on_delivery=lambda _, one: java.update({one.key(): one.partition()}))
+            topic, b"", key, on_delivery=lambda _, one: java.update({one.key(): one.partition()})
+        )
     assert producer.flush(SECONDS) == 0
     records = [{"key": b64(key), "value": b64(key + b"!")} for key in keys]
     places = port.produce(topic, records, "binary").ok()["offsets"]

@@ -7,8 +7,11 @@ where the cluster lacks that filling. `name` is what a command calls it.
 import contextlib
 import json
 
+from pyiceberg.table import StaticTable
+
 import registry
 import share_groups
+import tables
 from cluster import SECONDS, NotServed
 from command import Chronik
 
@@ -247,6 +250,28 @@ class Link:
         return [records(site, topic["topic"], tag) for topic in status.get("topics", [])]
 
 
+class Table:
+    """The values that a reader finds at the table's location."""
+
+    def name(self, tag):
+        return f"lake-{tag}"
+
+    def fill(self, site, tag):
+        keys = [f"--config={key}={value}" for key, value in tables.KEY_VALUE.items()]
+        site.chronik.run("topic", "create", self.name(tag), *keys)
+        site.chronik.run("produce", self.name(tag), input=f"{tag}\n")
+
+    def read(self, site, tag):
+        found = [one for one in ask(site, "table", "list") if one["topic"] == self.name(tag)]
+        if not found or not found[0]["rows"]:
+            return None
+        try:
+            table = StaticTable.from_metadata(found[0]["location"])
+        except FileNotFoundError as error:
+            raise NotServed(error) from error
+        return [row["kafka_value"] for row in tables.rows(table)]
+
+
 # A later row may need what an earlier one has filled in.
 ROWS = {
     "records": Records(),
@@ -262,4 +287,5 @@ ROWS = {
     "delegation-token": DelegationToken(),
     "client-metrics": ClientMetrics(),
     "link": Link(),
+    "table": Table(),
 }

@@ -25,6 +25,7 @@ SETS = [
     "group seek {name} --topic {name} --to-start --yes; group seek {name} --to-end --yes",
     "config set --topic {name} retention.ms=1d cleanup.policy=compact,delete --yes",
     "config set --topic {name} write.caching=true --yes",
+    "config set --topic {name} iceberg.mode=key_value iceberg.retention.ms=30d --yes",
     "config set --broker 1 log.retention.bytes=1GiB --yes",
     "config set --cluster log.retention.ms=30d --yes",
     "config set --group {name} share.retention.extension.ms=1h --yes",
@@ -67,23 +68,78 @@ SETS = [
 ]
 # Each run does its work anew, or the work that is left.
 REPEATS = {
-    "produce", "group requeue", "token create", "token renew", "backup create", "backup take-over",
-    "cluster replace", "link copy-back", "undo topic", "undo group", "dev", "bundle",
+    "produce",
+    "group requeue",
+    "token create",
+    "token renew",
+    "backup create",
+    "backup take-over",
+    "cluster replace",
+    "link copy-back",
+    "undo topic",
+    "undo group",
+    "dev",
+    "bundle",
 }
 # These take something away. If it is not there, its name may be misspelt, so they may fail.
 REMOVES = {
-    "topic delete", "topic truncate", "group delete", "group delete-offsets", "user delete",
-    "token expire", "acl revoke", "quota unset", "txn abort", "schema delete",
-    "cluster decommission", "link switch", "link delete", "undo purge",
+    "topic delete",
+    "topic truncate",
+    "group delete",
+    "group delete-offsets",
+    "user delete",
+    "token expire",
+    "acl revoke",
+    "quota unset",
+    "txn abort",
+    "schema delete",
+    "cluster decommission",
+    "link switch",
+    "link delete",
+    "undo purge",
+    "table delete",
 }
 READS = {
-    "consume", "topic list", "topic describe", "group list", "group describe", "group lag",
-    "config get", "config subscriptions", "user list", "token list", "acl list", "quota list",
-    "txn list", "txn describe", "txn hanging", "schema subjects", "schema versions", "schema show",
-    "schema diff", "schema check", "cluster health", "cluster members", "cluster usage",
-    "cluster connections", "cluster moves", "cluster upgrade", "backup list", "backup verify",
-    "link check", "link list", "link status", "link verify", "undo list", "doctor", "inventory",
-    "runbook", "diff", "export",
+    "consume",
+    "topic list",
+    "topic describe",
+    "group list",
+    "group describe",
+    "group lag",
+    "config get",
+    "config subscriptions",
+    "user list",
+    "token list",
+    "acl list",
+    "quota list",
+    "txn list",
+    "txn describe",
+    "txn hanging",
+    "schema subjects",
+    "schema versions",
+    "schema show",
+    "schema diff",
+    "schema check",
+    "cluster health",
+    "cluster members",
+    "cluster usage",
+    "cluster connections",
+    "cluster moves",
+    "cluster upgrade",
+    "backup list",
+    "backup verify",
+    "link check",
+    "link list",
+    "link status",
+    "link verify",
+    "undo list",
+    "doctor",
+    "inventory",
+    "runbook",
+    "diff",
+    "export",
+    "table list",
+    "table describe",
 }
 
 
@@ -93,23 +149,32 @@ class Site:
     def __init__(self, folder):
         self.folder = folder
         files = {
-            "password": "second-password", "admin.user": "admin:password\n",
-            "raft.secret": secrets.token_hex(32), "store.key": secrets.token_hex(32),
-            "schema.avsc": '"string"', "imported.avsc": '"long"',
+            "password": "second-password",
+            "admin.user": "admin:password\n",
+            "raft.secret": secrets.token_hex(32),
+            "store.key": secrets.token_hex(32),
+            "schema.avsc": '"string"',
+            "imported.avsc": '"long"',
             "topic.yaml": "{apiVersion: kafka.strimzi.io/v1, kind: KafkaTopic,"
-                          " metadata: {name: from-file}, spec: {config: {retention.ms: 1d}}}",
+            " metadata: {name: from-file}, spec: {config: {retention.ms: 1d}}}",
         }
         for name, text in files.items():
             (folder / name).write_text(text)
         (folder / "bucket").mkdir()
         settings = [
-            "authorization.enable=true", f"bootstrap.user.file={folder}/admin.user",
-            f"raft.secret.file={folder}/raft.secret", f"object.store.url=file://{folder}/bucket",
-            f"object.store.encryption.key.file={folder}/store.key", "link.sync.interval.ms=100",
-            f"delegation.token.secret.key={secrets.token_hex(32)}", "auto.balance.enable=false",
+            "authorization.enable=true",
+            f"bootstrap.user.file={folder}/admin.user",
+            f"raft.secret.file={folder}/raft.secret",
+            f"object.store.url=file://{folder}/bucket",
+            f"object.store.encryption.key.file={folder}/store.key",
+            "link.sync.interval.ms=100",
+            f"delegation.token.secret.key={secrets.token_hex(32)}",
+            "auto.balance.enable=false",
         ]
-        self.cluster = Cluster(folder, options=[
-            *FEW_COORDINATORS, *(word for one in settings for word in ("--set", one))])
+        self.cluster = Cluster(
+            folder,
+            options=[*FEW_COORDINATORS, *(word for one in settings for word in ("--set", one))],
+        )
         self.login = {"CHRONIK_BROKERS": self.cluster.bootstrap, "CHRONIK_RETRY_TIMEOUT": SECONDS}
         self.chronik = self.user("admin", "password")
         for node in self.cluster.nodes:
@@ -131,13 +196,16 @@ class Site:
 
     def state(self, words, name):
         """What this command and its siblings can set, and the acts that can be undone."""
+
         def read(line, *keys):
             found = self.chronik.json(*self.words(line, name))
             return [found[key] for key in keys] if keys else found
 
         def replicas():
-            return [(one["partition"], one["replicas"])
-                    for one in read("topic describe {name}")["partitions"]]
+            return [
+                (one["partition"], one["replicas"])
+                for one in read("topic describe {name}")["partitions"]
+            ]
 
         resource = "--cluster" if "--cluster" in words else " ".join(words[2:4])
         return [act["id"] for act in read("undo list")], {
@@ -148,8 +216,10 @@ class Site:
             "user": lambda: read("user list"),
             "acl": lambda: read("acl list"),
             "quota": lambda: read("quota list"),
-            "schema": lambda: [read(f"schema {one}") for one in [
-                "subjects", "level {name}-value", "mode {name}-value"]],
+            "schema": lambda: [
+                read(f"schema {one}")
+                for one in ["subjects", "level {name}-value", "mode {name}-value"]
+            ],
             "cluster": lambda: [replicas(), read("cluster balancer", "state", "pinned_topics")],
             "link": lambda: read("link status {name}", "link", "state"),
         }[words[0]]()
@@ -209,14 +279,21 @@ def test_an_existing_topic_names_the_given_settings_that_differ(site):
     assert site.chronik.json(*create, *given)[0]["status"] == "created"
     done = site.chronik.run("--format", "json", *create, *given)
     assert done.stderr == "" and json.loads(done.stdout) == [
-        {"topic": "sized", "partitions": None, "replicas": None, "status": "exists", "differs": []}]
+        {"topic": "sized", "partitions": None, "replicas": None, "status": "exists", "differs": []}
+    ]
 
     other = ["-p", 4, "-r", 1, "-c", "retention.ms=2d", "-c", "misspelt=1"]
     done = site.chronik.run("--format", "json", *create, *other)
     assert json.loads(done.stdout)[0]["differs"] == [
-        "partitions", "replicas", "retention.ms", "misspelt"]
-    assert ("partitions is 2, not 4; replicas is 3, not 1; retention.ms is 86400000, not 172800000"
-            in done.stderr)
+        "partitions",
+        "replicas",
+        "retention.ms",
+        "misspelt",
+    ]
+    assert (
+        "partitions is 2, not 4; replicas is 3, not 1; retention.ms is 86400000, not 172800000"
+        in done.stderr
+    )
     assert len(site.chronik.json("topic", "describe", "sized")["partitions"]) == 2
 
     password = site.chronik.json("user", "create", "creator", "--generate")["password"]
@@ -231,13 +308,22 @@ def test_an_existing_user_keeps_its_password(site):
     create = ["user", "create", "kept", "--generate"]
     password = site.chronik.json(*create, "--if-not-exists")["password"]
     assert site.chronik.json(*create, "--if-not-exists") == {
-        "user": "kept", "mechanisms": ["SCRAM-SHA-256", "SCRAM-SHA-512"], "status": "exists"}
+        "user": "kept",
+        "mechanisms": ["SCRAM-SHA-256", "SCRAM-SHA-512"],
+        "status": "exists",
+    }
     assert "--if-not-exists" in site.chronik.run(*create, code=1).stderr
     site.user("kept", password).run("topic", "list")
 
-    admin = AdminClient({
-        "bootstrap.servers": site.login["CHRONIK_BROKERS"], "security.protocol": "SASL_PLAINTEXT",
-        "sasl.mechanism": "SCRAM-SHA-256", "sasl.username": "admin", "sasl.password": "password"})
+    admin = AdminClient(
+        {
+            "bootstrap.servers": site.login["CHRONIK_BROKERS"],
+            "security.protocol": "SASL_PLAINTEXT",
+            "sasl.mechanism": "SCRAM-SHA-256",
+            "sasl.username": "admin",
+            "sasl.password": "password",
+        }
+    )
     deletion = UserScramCredentialDeletion("kept", ScramMechanism.SCRAM_SHA_512)
     admin.alter_user_scram_credentials([deletion])["kept"].result(SECONDS)
     assert "no password for SCRAM-SHA-512" in site.chronik.run(*create, "--if-not-exists").stderr
@@ -277,8 +363,10 @@ def test_only_a_value_that_changes_asks(site):
     assert {"cleanup.policy", "max.message.bytes"} <= {one["key"] for one in changed}
     done = chronik.run("config", "set", *topic, "retention.ms=1d", "retention.bytes=1", code=1)
     assert "--yes" in done.stderr
-    assert "did you mean log.retention.ms?" in chronik.run(
-        "config", "unset", "--cluster", "log.retension.ms", code=1).stderr
+    assert (
+        "did you mean log.retention.ms?"
+        in chronik.run("config", "unset", "--cluster", "log.retension.ms", code=1).stderr
+    )
 
     seek = ["group", "seek", "asked-queue", "--share", *topic, "--to-start"]
     chronik.run(*seek, "--yes")

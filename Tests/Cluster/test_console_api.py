@@ -42,16 +42,22 @@ class Shop(Cluster):
         (directory / "admin.user").write_text("admin:admin-password\n")
         (directory / "bucket").mkdir()
         settings = [
-            "authorization.enable=true", "super.users=User:ANONYMOUS",
+            "authorization.enable=true",
+            "super.users=User:ANONYMOUS",
             f"bootstrap.user.file={directory}/admin.user",
             f"raft.secret.file={directory}/raft.secret",
             f"object.store.url=file://{directory}/bucket",
             f"object.store.encryption.key.file={directory}/store.key",
-            "object.store.upload.interval.ms=200", "log.retention.check.interval.ms=200",
-            "offsets.topic.num.partitions=3", "transaction.state.log.num.partitions=3",
+            "object.store.upload.interval.ms=200",
+            "log.retention.check.interval.ms=200",
+            "offsets.topic.num.partitions=3",
+            "transaction.state.log.num.partitions=3",
         ]
-        super().__init__(directory, transport=transport,
-                         options=[part for one in settings for part in ("--set", one)])
+        super().__init__(
+            directory,
+            transport=transport,
+            options=[part for one in settings for part in ("--set", one)],
+        )
         self.kafka = {"bootstrap.servers": self.bootstrap}
         for node in self.nodes:
             node.address = f"PLAINTEXT://{node.address},SASL_PLAINTEXT://{free_address()}"
@@ -60,20 +66,43 @@ class Shop(Cluster):
         """30 records in each partition of shop.orders, of which GROUP has read 10."""
         self.admin = AdminClient(self.kafka)
         self.set_password("clerk", "clerk-password")
-        wait(self.admin.create_acls([
-            AclBinding(kind, name, pattern, "User:clerk", "*", operation, "ALLOW")
-            for kind, name, pattern, operation in [
-                ("TOPIC", "shop.", "PREFIXED", "READ"), ("TOPIC", "prices", "LITERAL", "DESCRIBE"),
-                ("GROUP", "shop", "PREFIXED", "READ"), ("GROUP", "audit", "LITERAL", "DESCRIBE")]]))
-        wait(self.admin.create_topics([
-            NewTopic("shop.orders", 3, replica_assignment=[[1], [2], [3]],
-                     config={"retention.ms": "-1"}),
-            NewTopic("prices", 1, 3, config={"remote.storage.enable": "true"}),
-            NewTopic("secrets", 1, 3)]))
+        wait(
+            self.admin.create_acls(
+                [
+                    AclBinding(kind, name, pattern, "User:clerk", "*", operation, "ALLOW")
+                    for kind, name, pattern, operation in [
+                        ("TOPIC", "shop.", "PREFIXED", "READ"),
+                        ("TOPIC", "prices", "LITERAL", "DESCRIBE"),
+                        ("GROUP", "shop", "PREFIXED", "READ"),
+                        ("GROUP", "audit", "LITERAL", "DESCRIBE"),
+                    ]
+                ]
+            )
+        )
+        wait(
+            self.admin.create_topics(
+                [
+                    NewTopic(
+                        "shop.orders",
+                        3,
+                        replica_assignment=[[1], [2], [3]],
+                        config={"retention.ms": "-1"},
+                    ),
+                    NewTopic("prices", 1, 3, config={"remote.storage.enable": "true"}),
+                    NewTopic("secrets", 1, 3),
+                ]
+            )
+        )
         producer = Producer(self.kafka | {"compression.type": "zstd", "acks": "all"})
         for n in range(90):
-            producer.produce("shop.orders", f"Order {n}", str(n), n % 3, timestamp=EPOCH + n,
-                             headers={"till": f"till-{n % 30}."})
+            producer.produce(
+                "shop.orders",
+                f"Order {n}",
+                str(n),
+                n % 3,
+                timestamp=EPOCH + n,
+                headers={"till": f"till-{n % 30}."},
+            )
         producer.produce("prices", b"1")
         producer.produce("secrets", b"2")
         assert producer.flush(SECONDS) == 0
@@ -82,8 +111,13 @@ class Shop(Cluster):
         self.transactional = Producer(self.kafka | {"transactional.id": "till"})
         self.transactional.init_transactions(SECONDS)
         for node in self.nodes:
-            eventually(lambda node=node: [g["lag"] for g in Caller(node.admin_address).get(
-                "groups")["groups"]] == [61] * 3, f"{node} has the groups")
+            eventually(
+                lambda node=node: (
+                    [g["lag"] for g in Caller(node.admin_address).get("groups")["groups"]]
+                    == [61] * 3
+                ),
+                f"{node} has the groups",
+            )
 
     def commit(self, group):
         offsets = [TopicPartition("shop.orders", n, 10) for n in range(3)]
@@ -96,8 +130,15 @@ class Shop(Cluster):
             return [found.offset for found in consumer.committed(asked, SECONDS)]
 
     def set_password(self, user, password):
-        wait(self.admin.alter_user_scram_credentials([UserScramCredentialUpsertion(
-            user, ScramCredentialInfo(SHA_256, 4_096), password.encode(), os.urandom(16))]))
+        wait(
+            self.admin.alter_user_scram_credentials(
+                [
+                    UserScramCredentialUpsertion(
+                        user, ScramCredentialInfo(SHA_256, 4_096), password.encode(), os.urandom(16)
+                    )
+                ]
+            )
+        )
 
     def caller(self, user, node=1):
         return Caller(self.node(node).admin_address).log_in(user=user, password=f"{user}-password")
@@ -147,6 +188,9 @@ def test_the_document_describes_the_server(tmp_path):
             elif method == "GET" and path.startswith("/api/v1/group/"):
                 # test_console_queues.py has queues.
                 assert caller.request(method, path)[0] == 400, path
+            elif path.endswith(("/table", "/table/delete")):
+                # test_table_commands.py has tables.
+                assert caller.request(method, path)[0] == 400, path
             elif path.startswith("/admin/undo/"):
                 # test_command_undo.py has acts.
                 assert caller.request(method, path)[0] == 400, path
@@ -161,10 +205,17 @@ def test_the_document_describes_the_server(tmp_path):
         assert caller.get("topics/prices")["topic"]["tiered"]
         assert keys(caller.get("topics/shop.orders/records", limit=6)) == list(range(84, 90))
         assert caller.reset(group=GROUP, topic="shop.orders", to="end")[0] == 200
-        eventually(lambda: caller.request(
-            "POST", "/admin/cluster/transfer-leader/secrets/0/1")[0] == 200, "a transfer")
-        for path in ["drain-node/2", "undrain-node/2", "take-over-bucket", "balancer/pin/prices",
-                     "balancer/unpin/prices"]:
+        eventually(
+            lambda: caller.request("POST", "/admin/cluster/transfer-leader/secrets/0/1")[0] == 200,
+            "a transfer",
+        )
+        for path in [
+            "drain-node/2",
+            "undrain-node/2",
+            "take-over-bucket",
+            "balancer/pin/prices",
+            "balancer/unpin/prices",
+        ]:
             assert caller.request("POST", f"/admin/cluster/{path}")[0] == 200
 
         shop.node(3).kill()
@@ -187,8 +238,10 @@ def test_the_document_describes_the_server(tmp_path):
         assert status == 409 and "shop.orders-2 can move only with a majority" in error["error"]
         assert not caller.get("overview")["health"]["healthy"]
         assert caller.reset(group=GROUP, topic="shop.orders", to="start")[0] == 503
-        eventually(lambda: caller.request("POST", "/admin/cluster/replace-node/3")[0] == 200,
-                   "node 3 is fenced")
+        eventually(
+            lambda: caller.request("POST", "/admin/cluster/replace-node/3")[0] == 200,
+            "node 3 is fenced",
+        )
         plans = caller.request("GET", "/admin/cluster/survivors")[1]["partitions"]
         assert ("shop.orders", 2) in [(plan["topic"], plan["partition"]) for plan in plans]
         checks = caller.request("GET", "/admin/cluster/start-checks")[1]["nodes"]
@@ -218,23 +271,30 @@ def test_every_node_shows_the_whole_cluster(shop, node):
     caller = shop.caller("admin", node)
     details = caller.get("topics/shop.orders")
     assert [(p["leader"], p["end_offset"]) for p in details["partitions"]] == [
-        (1, "30"), (2, "30"), (3, "30")]
+        (1, "30"),
+        (2, "30"),
+        (3, "30"),
+    ]
     assert details["topic"]["size_bytes"] == sum(p["size_bytes"] for p in details["partitions"]) > 0
     assert {"group": GROUP, "lag": 60} in details["topic"]["groups"]
     assert {"name": "remote.storage.enable", "value": "true", "source": "topic"} in caller.get(
-        "topics/prices")["configuration"]
+        "topics/prices"
+    )["configuration"]
     listed = caller.get("topics", search="ORDERS", sort="size", order="desc")
     assert [(t["name"], t["records"]) for t in listed["topics"]] == [("shop.orders", 90)]
     assert [t["name"] for t in caller.get("topics", skip=1, limit=1)["topics"]] == ["secrets"]
     assert [(o["topic"], o["lag"]) for o in caller.get("group", id=GROUP)["offsets"]] == [
-        ("secrets", 1)] + [("shop.orders", 20)] * 3
+        ("secrets", 1)
+    ] + [("shop.orders", 20)] * 3
     assert all(n["status"]["disk_free_bytes"] > 0 for n in caller.get("nodes")["nodes"])
     assert [t["id"] for t in caller.get("transactions")["transactions"]] == ["till"]
     assert {"admin", "clerk"} <= {user["name"] for user in caller.get("users")["users"]}
-    assert [(a["operation"], a["resource_name"]) for a in caller.get(
-        "acls", search="prices")["acls"]] == [("describe", "prices")]
-    tiered, = eventually(lambda: [t for t in caller.get("tiering")["topics"] if t["remote_bytes"]],
-                         "an upload")
+    assert [
+        (a["operation"], a["resource_name"]) for a in caller.get("acls", search="prices")["acls"]
+    ] == [("describe", "prices")]
+    (tiered,) = eventually(
+        lambda: [t for t in caller.get("tiering")["topics"] if t["remote_bytes"]], "an upload"
+    )
     assert (tiered["name"], tiered["pending_bytes"]) == ("prices", 0)
 
 
@@ -258,11 +318,15 @@ def test_a_tail_shows_new_committed_records_and_marks_their_bytes(shop):
     caller, path = shop.caller("admin"), "topics/shop.tail/records"
     eventually(lambda: caller.status(path) == 200 and not caller.get(path)["problems"], "a leader")
     cursor = caller.get(path, **{"from": "end"})["cursor"]
-    eventually(lambda: caller.get("topics/shop.tail")["topic"]["records_in_per_second"] == 0,
-               "the nodes have run long enough to know a rate")
+    eventually(
+        lambda: caller.get("topics/shop.tail")["topic"]["records_in_per_second"] == 0,
+        "the nodes have run long enough to know a rate",
+    )
     producer = shop.transactional
-    for values, end in [([b"aborted"], producer.abort_transaction),
-                        ([b"\xff\x00", "aé€".encode(), None], producer.commit_transaction)]:
+    for values, end in [
+        ([b"aborted"], producer.abort_transaction),
+        ([b"\xff\x00", "aé€".encode(), None], producer.commit_transaction),
+    ]:
         producer.begin_transaction()
         for value in values:
             producer.produce("shop.tail", value)
@@ -272,13 +336,25 @@ def test_a_tail_shows_new_committed_records_and_marks_their_bytes(shop):
         end(SECONDS)
     records = eventually(lambda: caller.get(path, cursor=cursor, max_bytes=5)["records"], "records")
     assert [record["value"] for record in records] == [
-        {"encoding": "base64", "data": base64.b64encode(b"\xff\x00").decode(), "size": 2,
-         "truncated": False},
-        {"encoding": "utf8", "data": "aé", "size": 6, "truncated": True}, None]
+        {
+            "encoding": "base64",
+            "data": base64.b64encode(b"\xff\x00").decode(),
+            "size": 2,
+            "truncated": False,
+        },
+        {"encoding": "utf8", "data": "aé", "size": 6, "truncated": True},
+        None,
+    ]
     assert len(caller.get(path, cursor=cursor, isolation="read_uncommitted")["records"]) == 4
     assert caller.get("topics/shop.tail")["topic"]["records_in_per_second"] > 0
-    history = eventually(lambda: [sample for sample in caller.get("overview")["history"]
-                                  if sample["records_in_per_second"]], "a sample")
+    history = eventually(
+        lambda: [
+            sample
+            for sample in caller.get("overview")["history"]
+            if sample["records_in_per_second"]
+        ],
+        "a sample",
+    )
     assert any(0 < (s["produce_p50_ms"] or 0) <= s["produce_p99_ms"] for s in history)
 
 
@@ -287,41 +363,61 @@ def test_offsets_are_reset_only_in_a_group_without_members(shop, protocol):
     group = f"shop-{protocol}"
     shop.commit(group)
     caller, where = shop.caller("clerk"), {"group": group, "topic": "shop.orders"}
-    settings = {"group.id": group, "group.protocol": protocol, "client.id": "<i>",
-                "enable.auto.commit": False}
+    settings = {
+        "group.id": group,
+        "group.protocol": protocol,
+        "client.id": "<i>",
+        "enable.auto.commit": False,
+    }
     with contextlib.closing(Consumer(shop.kafka | settings)) as consumer:
         consumer.subscribe(["shop.orders"])
         eventually(lambda: consumer.poll(0.1), "a record")
-        member, = caller.get("group", id=group)["members"]
+        (member,) = caller.get("group", id=group)["members"]
         assert member["client_id"] == "<i>"
         assert member["assignment"] == [{"topic": "shop.orders", "partitions": [0, 1, 2]}]
         assert caller.reset(**where, to="start")[0] == 409
     eventually(lambda: not caller.get("group", id=group)["members"], "the member has left")
     _, plan = caller.reset(**where, to="offset", offset="999", partitions=[1], dry_run=True)
     assert plan["partitions"] == [
-        {"partition": 1, "current_offset": "10", "new_offset": "30", "lag": 0}]
+        {"partition": 1, "current_offset": "10", "new_offset": "30", "lag": 0}
+    ]
     assert shop.committed(group) == [10, 10, 10]
     # Two of the nodes are not the coordinator.
-    for node, target, offsets in [(1, {"to": "end"}, [30] * 3), (2, {"to": "start"}, [0] * 3),
-                                  (3, {"to": "time", "time_ms": EPOCH + 88}, [30, 29, 29])]:
+    for node, target, offsets in [
+        (1, {"to": "end"}, [30] * 3),
+        (2, {"to": "start"}, [0] * 3),
+        (3, {"to": "time", "time_ms": EPOCH + 88}, [30, 29, 29]),
+    ]:
         assert shop.caller("clerk", node).reset(**where, **target)[0] == 200
         assert shop.committed(group) == offsets
-    eventually(lambda: f'principal=User:clerk host=127.0.0.1 listener=admin request="POST /api/v1/'
-               f'group/reset" resource=group:{group}' in shop.node(3).log(), "the audit line")
+    eventually(
+        lambda: (
+            f'principal=User:clerk host=127.0.0.1 listener=admin request="POST /api/v1/'
+            f'group/reset" resource=group:{group}' in shop.node(3).log()
+        ),
+        "the audit line",
+    )
 
 
 def test_any_node_produces_to_a_leader_and_deletes_a_group_on_its_coordinator(shop):
     wait(shop.admin.create_topics([NewTopic("relayed", 1, replica_assignment=[[2]])]))
     for node in [1, 2, 3]:
         caller = shop.caller("admin", node)
-        eventually(lambda caller=caller: caller.status("topics/relayed") == 200 and not caller.get(
-            "topics/relayed/records")["problems"], "a leader")
+        eventually(
+            lambda caller=caller: (
+                caller.status("topics/relayed") == 200
+                and not caller.get("topics/relayed/records")["problems"]
+            ),
+            "a leader",
+        )
         assert caller.change("topic/produce", topic="relayed", key=str(node))[0] == 200
         shop.commit("relayed")
         assert caller.change("group/delete", group="relayed")[0] == 200
         assert {"name": "node.id", "value": "2"}.items() <= next(
-            entry for entry in caller.get("node", id=2)["configuration"]
-            if entry["name"] == "node.id").items()
+            entry
+            for entry in caller.get("node", id=2)["configuration"]
+            if entry["name"] == "node.id"
+        ).items()
     assert keys(caller.get("topics/relayed/records")) == [1, 2, 3]
 
     route, body = "/api/v1/topic/delete-records", {"topic": "relayed", "before": "end"}
@@ -340,8 +436,11 @@ def test_any_node_produces_to_a_leader_and_deletes_a_group_on_its_coordinator(sh
 def test_records_are_deleted_on_several_leaders_by_a_user_who_sees_no_group(shop):
     wait(shop.admin.create_topics([NewTopic("spread", 3, replica_assignment=[[1], [2], [3]])]))
     shop.set_password("sweeper", "sweeper-password")
-    wait(shop.admin.create_acls([AclBinding(
-        "TOPIC", "spread", "LITERAL", "User:sweeper", "*", "DELETE", "ALLOW")]))
+    wait(
+        shop.admin.create_acls(
+            [AclBinding("TOPIC", "spread", "LITERAL", "User:sweeper", "*", "DELETE", "ALLOW")]
+        )
+    )
     producer = Producer(shop.kafka)
 
     def produce(*partitions):
@@ -375,14 +474,35 @@ def test_records_are_deleted_on_several_leaders_by_a_user_who_sees_no_group(shop
 def test_a_user_gets_what_the_acls_allow(shop):
     clerk = shop.caller("clerk")
     assert clerk.get("session")["caller"]["may"] == {
-        "describe_cluster": False, "read_records": True, "reset_offsets": True,
-        "describe_transactions": False, "describe_security": False,
-        "describe_configuration": False, "describe_schemas": False, "create_topics": False,
-        "alter_security": False, "alter_quotas": False, "register_schemas": False,
-        "pause_balancer": False}
-    for path in ["overview", "nodes", "tiering", "recovery-points", "users", "acls", "clients",
-                 "usage", "balancer", "topics/secrets", "topics/absent", "topics/secrets/records",
-                 "topics/prices/records", "topics/__consumer_offsets/records"]:
+        "describe_cluster": False,
+        "read_records": True,
+        "reset_offsets": True,
+        "describe_transactions": False,
+        "describe_security": False,
+        "describe_configuration": False,
+        "describe_schemas": False,
+        "create_topics": False,
+        "alter_security": False,
+        "alter_quotas": False,
+        "register_schemas": False,
+        "pause_balancer": False,
+    }
+    for path in [
+        "overview",
+        "nodes",
+        "tiering",
+        "recovery-points",
+        "users",
+        "acls",
+        "clients",
+        "usage",
+        "balancer",
+        "topics/secrets",
+        "topics/absent",
+        "topics/secrets/records",
+        "topics/prices/records",
+        "topics/__consumer_offsets/records",
+    ]:
         assert clerk.status(path) == 403, path
     assert clerk.status("group", id="hidden") == clerk.status("group", id="absent") == 403
     assert clerk.status("client", id="A" * 22) == 403
@@ -400,8 +520,10 @@ def test_a_user_gets_what_the_acls_allow(shop):
         for dry_run in [True, False]:
             assert clerk.reset(group=group, topic=topic, to="end", dry_run=dry_run)[0] == 403
     assert shop.committed("audit") == [10, 10, 10]
-    eventually(lambda: "request=fetch operation=read resource=topic:secrets" in shop.node(1).log(),
-               "the audit line")
+    eventually(
+        lambda: "request=fetch operation=read resource=topic:secrets" in shop.node(1).log(),
+        "the audit line",
+    )
 
 
 def test_anonymous_callers_touch_no_data_once_a_listener_demands_a_login(shop):
@@ -412,15 +534,24 @@ def test_anonymous_callers_touch_no_data_once_a_listener_demands_a_login(shop):
 
 
 def test_anonymous_callers_get_nothing_from_a_node_that_requires_certificates(
-        cluster_factory, tmp_path):
+    cluster_factory, tmp_path
+):
     authority = Authority(tmp_path)
     server = authority.server()
     cluster = cluster_factory(count=2)
     plain, guarded = cluster.nodes
     guarded.address = f"SSL://{guarded.address}"
     plain.start()
-    guarded.start("--ssl-client-auth", "required", "--ssl-ca-file", authority.certificate,
-                  "--ssl-cert-file", str(server.certificate), "--ssl-key-file", str(server.key))
+    guarded.start(
+        "--ssl-client-auth",
+        "required",
+        "--ssl-ca-file",
+        authority.certificate,
+        "--ssl-cert-file",
+        str(server.certificate),
+        "--ssl-key-file",
+        str(server.key),
+    )
     cluster.wait_ready()
     admin = AdminClient({"bootstrap.servers": plain.address})
     wait(admin.create_topics([NewTopic("t", 2, replica_assignment=[[1], [2]])]))
@@ -466,22 +597,35 @@ def test_below_feature_level_2_no_other_node_is_asked(cluster_factory):
     admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
     wait(admin.create_topics([NewTopic("t", 2, replica_assignment=[[1], [2]])]))
     caller = Caller(cluster.node(1).admin_address)
-    eventually(lambda: caller.status("topics/t") == 200 and [
-        (problem["partition"], "finish the upgrade" in problem["message"])
-        for problem in caller.get("topics/t/records")["problems"]] == [(1, True)], "the leaders")
+    eventually(
+        lambda: (
+            caller.status("topics/t") == 200
+            and [
+                (problem["partition"], "finish the upgrade" in problem["message"])
+                for problem in caller.get("topics/t/records")["problems"]
+            ]
+            == [(1, True)]
+        ),
+        "the leaders",
+    )
     assert caller.get("topics")["missing_nodes"] == [2, 3]
     assert [n["status"] is not None for n in caller.get("nodes")["nodes"]] == [True, False, False]
     assert "feature level 5" in caller.get("usage", node=2)["nodes"][0]["error"]
     # A group is looked for on its coordinator alone, so this node knows that some do not exist.
     with Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": "g"}) as consumer:
         consumer.commit(offsets=[TopicPartition("t", 0, 0)], asynchronous=False)
-    eventually(lambda: {caller.status("group", id=f"none-{n}") for n in range(20)} == {404, 503},
-               "groups of this node and of others")
+    eventually(
+        lambda: {caller.status("group", id=f"none-{n}") for n in range(20)} == {404, 503},
+        "groups of this node and of others",
+    )
 
 
 def test_records_that_are_only_in_the_object_store_are_read(shop):
-    limits = {"remote.storage.enable": "true", "local.retention.bytes": "1",
-              "segment.bytes": "1048576"}
+    limits = {
+        "remote.storage.enable": "true",
+        "local.retention.bytes": "1",
+        "segment.bytes": "1048576",
+    }
     wait(shop.admin.create_topics([NewTopic("old", 1, replica_assignment=[[2]], config=limits)]))
     producer = Producer(shop.kafka)
     for n in range(30):
@@ -500,8 +644,15 @@ def test_records_that_are_only_in_the_object_store_are_read(shop):
 
 def test_a_nodes_usage_names_only_the_topics_that_the_caller_may_describe(shop):
     shop.set_password("watcher", "watcher-password")
-    wait(shop.admin.create_acls([AclBinding(
-        "BROKER", "kafka-cluster", "LITERAL", "User:watcher", "*", "DESCRIBE", "ALLOW")]))
+    wait(
+        shop.admin.create_acls(
+            [
+                AclBinding(
+                    "BROKER", "kafka-cluster", "LITERAL", "User:watcher", "*", "DESCRIBE", "ALLOW"
+                )
+            ]
+        )
+    )
     wait(shop.admin.create_topics([NewTopic("vault", 1, replica_assignment=[[2]])]))
     producer = Producer(shop.kafka)
     for _ in range(4):
@@ -520,8 +671,13 @@ def test_a_live_leader_that_does_not_respond_is_missed(cluster_factory):
     admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
     wait(admin.create_topics([NewTopic("t", 1, replica_assignment=[[2]])]))
     caller = Caller(cluster.node(1).admin_address)
-    eventually(lambda: caller.status("topics/t") == 200
-               and caller.get("topics/t")["partitions"][0]["size_bytes"] is not None, "the leader")
+    eventually(
+        lambda: (
+            caller.status("topics/t") == 200
+            and caller.get("topics/t")["partitions"][0]["size_bytes"] is not None
+        ),
+        "the leader",
+    )
     cluster.node(2).pause()
     assert caller.get("topics")["missing_nodes"] == [2]
     cluster.node(2).resume()

@@ -43,8 +43,12 @@ PAGES = {
 
 @pytest.fixture(scope="module")
 def shop(tmp_path_factory, s3_endpoint):
-    shop = Shop(tmp_path_factory.mktemp("shop"), s3_servers.Bucket(s3_endpoint, "console-pages"),
-                records_per_second=sized(20, full=100), period=sized(1, full=0.1))
+    shop = Shop(
+        tmp_path_factory.mktemp("shop"),
+        s3_servers.Bucket(s3_endpoint, "console-pages"),
+        records_per_second=sized(20, full=100),
+        period=sized(1, full=0.1),
+    )
     try:
         yield shop.start()
     finally:
@@ -117,9 +121,11 @@ def test_every_page_shows_the_cluster_on_a_desktop_and_a_phone(admin):
         admin.go(page)
         admin.wait(*texts, within="main")
         if page == "overview":
-            admin.until(lambda: admin.run("""const lines = [...document.querySelectorAll(".line")];
+            admin.until(
+                lambda: admin.run("""const lines = [...document.querySelectorAll(".line")];
                 return lines.length === 6 && lines.every((line) => line.getBBox().width > 0)"""),
-                "the three plots have their lines")
+                "the three plots have their lines",
+            )
         inspect(admin, page.replace("/", "-").replace("?tab=", "-"))
     light = admin.run("return getComputedStyle(document.body).backgroundColor")
     admin.prefer("dark")
@@ -172,8 +178,12 @@ def test_messages_are_read_filtered_and_followed(admin, shop):
     shop.create("samples")
     shop.write(
         "samples",
-        {"key": "json", "value": '{"id":12345678901234567890,"tags":["a, b",{}],"paid":true}',
-         "headers": {"source": "storefront", "trace": b"\xff\x00"}, "timestamp": 10**12},
+        {
+            "key": "json",
+            "value": '{"id":12345678901234567890,"tags":["a, b",{}],"paid":true}',
+            "headers": {"source": "storefront", "trace": b"\xff\x00"},
+            "timestamp": 10**12,
+        },
         {"key": "binary", "value": bytes(range(256)), "timestamp": 10**12},
         {"key": "long", "value": "x" * 9000 + " the end"},
         {"key": "tombstone", "value": None},
@@ -186,7 +196,8 @@ def test_messages_are_read_filtered_and_followed(admin, shop):
     admin.wait("JSON", "storefront", "ff 00", within="dialog")
     assert admin.texts("pre.json") == [
         '{\n  "id": 12345678901234567890,\n  "tags": [\n    "a, b",\n    {}\n  ],\n'
-        '  "paid": true\n}']
+        '  "paid": true\n}'
+    ]
     inspect(admin, "record-json")
     admin.click("Close")
     admin.click("Partition 0, offset 1")
@@ -317,8 +328,12 @@ def test_a_topics_replicas_are_changed_by_nodes_and_by_number(admin, shop):
     inspect(admin, "replicas-more")
     admin.click("Change replicas")
     admin.click("Done")
-    admin.until(lambda: [sorted(row["Replicas"]) for row in admin.rows("partitions")]
-                == [["1", "2", "3"]] * 2, "three replicas are in sync")
+    admin.until(
+        lambda: (
+            [sorted(row["Replicas"]) for row in admin.rows("partitions")] == [["1", "2", "3"]] * 2
+        ),
+        "three replicas are in sync",
+    )
 
 
 def test_a_group_with_members_is_not_reset(admin):
@@ -345,8 +360,17 @@ def test_a_limited_user_sees_only_what_its_acls_allow(browser, shop):
     browser.click("Configuration")
     browser.wait("Not allowed", "DescribeConfigs")
     assert browser.errors() == []
-    for page in ["topics/payments", "groups/billing", "nodes", "tiering", "users", "acls",
-                 "balancer", "nodes/1?tab=disk", "overview"]:
+    for page in [
+        "topics/payments",
+        "groups/billing",
+        "nodes",
+        "tiering",
+        "users",
+        "acls",
+        "balancer",
+        "nodes/1?tab=disk",
+        "overview",
+    ]:
         browser.go(page)
         browser.wait("Not allowed")
         assert set(browser.errors()) == {403}, page
@@ -356,16 +380,21 @@ def test_a_limited_user_sees_only_what_its_acls_allow(browser, shop):
 def test_a_script_stays_text(admin, shop):
     group = f"{SCRIPT}/../?#%"
     shop.create("hostile")
-    shop.write("hostile", {"key": SCRIPT, "value": SCRIPT, "headers": {SCRIPT: SCRIPT}},
-               {"value": json.dumps({SCRIPT: SCRIPT})})
+    shop.write(
+        "hostile",
+        {"key": SCRIPT, "value": SCRIPT, "headers": {SCRIPT: SCRIPT}},
+        {"value": json.dumps({SCRIPT: SCRIPT})},
+    )
     shop.join(group, ["hostile"], client_id=SCRIPT)
     shop.client(Producer, {"transactional.id": SCRIPT}).init_transactions(SECONDS)
     shop.create_user(SCRIPT)
     shop.allow(SCRIPT, SCRIPT)
 
     def shown(selector, times):
-        admin.until(lambda: "".join(admin.texts(selector)).count(SCRIPT) >= times,
-                    f"{selector} shows the script {times} times")
+        admin.until(
+            lambda: "".join(admin.texts(selector)).count(SCRIPT) >= times,
+            f"{selector} shows the script {times} times",
+        )
         assert admin.texts("main img, main script, dialog img, dialog script") == []
         assert admin.run("return document.title").endswith(" · Chronik")
 
@@ -375,8 +404,13 @@ def test_a_script_stays_text(admin, shop):
         admin.click(f"Partition 0, offset {offset}")
         shown("dialog", times)
         admin.click("Close")
-    for page, times in [("transactions", 1), ("users", 1), ("acls?search=script", 2),
-                        ("groups", 1), ("topics", 1)]:
+    for page, times in [
+        ("transactions", 1),
+        ("users", 1),
+        ("acls?search=script", 2),
+        ("groups", 1),
+        ("topics", 1),
+    ]:
         admin.go(page)
         shown("main", times)
     admin.click(group)
@@ -387,8 +421,12 @@ def test_a_script_stays_text(admin, shop):
     admin.wait("No topics match")
     assert admin.control("Search topics", "one.value") == SCRIPT
     # Even a mistake in the console could not parse it.
-    assert admin.run("try { document.body.innerHTML = arguments[0] } catch (e) { return e.name }",
-                     SCRIPT) == "TypeError"
+    assert (
+        admin.run(
+            "try { document.body.innerHTML = arguments[0] } catch (e) { return e.name }", SCRIPT
+        )
+        == "TypeError"
+    )
     assert all("TrustedHTML" in error for error in admin.errors())
 
 
@@ -456,9 +494,12 @@ def test_another_site_cannot_read_write_or_frame_a_session(admin, shop, other_si
 def test_a_client_shows_its_metrics_and_its_id_stays_text(cluster_factory, browser):
     node = stand_alone(cluster_factory(count=1)).start().node(1)
     Chronik(CHRONIK_BROKERS=node.address).run(
-        "config", "set", "--client-metrics", "all", "metrics=*", "interval.ms=200")
-    producers = [Producer({"bootstrap.servers": node.address, "client.id": name})
-                 for name in [SCRIPT, "till-1"]]
+        "config", "set", "--client-metrics", "all", "metrics=*", "interval.ms=200"
+    )
+    producers = [
+        Producer({"bootstrap.servers": node.address, "client.id": name})
+        for name in [SCRIPT, "till-1"]
+    ]
     browser.open(node.admin_address, "clients?tab=metrics")
     browser.wait(SCRIPT, "till-1", "confluent-kafka-python", "Pushing", within="main")
     inspect(browser, "clients")
@@ -474,9 +515,14 @@ def test_a_new_open_node_is_empty_and_closed_to_other_sites(cluster_factory, bro
     browser.open(node.admin_address)
     browser.wait("Healthy", "User:ANONYMOUS")
     for page, text in {
-        "topics": "No topics", "groups": "No groups", "transactions": "No transactional ids",
-        "clients": "No connections", "clients?tab=metrics": "No clients",
-        "tiering": "No object store", "overview": "No topics",
+        "topics": "No topics",
+        "groups": "No groups",
+        "transactions": "No transactional ids",
+        "clients": "No connections",
+        "clients?tab=metrics": "No clients",
+        "tables": "No tables",
+        "tiering": "No object store",
+        "overview": "No topics",
     }.items():
         browser.go(page)
         browser.wait(text)

@@ -101,10 +101,9 @@ class Clusters:
     def undo(self):
         site = self.primary
         site.wait_healthy()
-        output = printed(
-            site, "topic", "delete", "orders", "jobs", "tuned-first", "feed-first", "-y"
-        )
-        for topic in ("orders", "jobs", "tuned-first"):
+        topics = ("orders", "jobs", "tuned-first", "lake-first")
+        output = printed(site, "topic", "delete", *topics, "feed-first", "-y")
+        for topic in topics:
             output += printed(site, "undo", "topic", topic, "--yes")
         # The link copies its topic anew.
         output += printed(site, "undo", "topic", "feed-first", "--as", "former-feed", "--yes")

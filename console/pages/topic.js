@@ -4,7 +4,7 @@ import { request } from "../api.js";
 import { h } from "../dom.js";
 import * as format from "../format.js";
 import {
-    action, badge, groupLink, heading, name, notice, placeholder, show, tabs, tiles,
+    action, badge, card, groupLink, heading, name, notice, placeholder, show, tabs, tiles,
 } from "../parts.js";
 import { Listing, table } from "../table.js";
 import { address } from "../visit.js";
@@ -12,6 +12,7 @@ import { configurationTable } from "./configuration.js";
 import { topicPlots, topicRate } from "./history.js";
 import { MessageViewer } from "./messages.js";
 import { openProduce } from "./produce.js";
+import { tableSection } from "./tables.js";
 import {
     openConfigure, openDelete, openDeleteRecords, openGrow, openReassign,
 } from "./topic-changes.js";
@@ -36,6 +37,15 @@ export function topicPage(visit, topic) {
      * @type {MessageViewer | undefined}
      */
     let viewer;
+    /**
+     * It is asked for only if the topic has a table.
+     * @type {import("../visit.js").Resource<Api.TableDetails> | undefined}
+     */
+    let ownTable;
+    function tableCard() {
+        ownTable = ownTable || visit.watch(() => request("GET table", { topic }));
+        return card("Table", show(ownTable, tableSection));
+    }
     const plots = topicPlots(visit.redraw);
     const done = () => visit.reload();
     const reread = () => {
@@ -95,6 +105,7 @@ export function topicPage(visit, topic) {
         ], "data" in details.state && actions(details.state.data)),
         show(details, (data) => [
             totals(data.topic),
+            data.has_table && tableCard(),
             h("section.card", {},
                 tabs("Views of the topic", address("topics", topic), TABS, tab(data)),
                 content(data)),

@@ -11,7 +11,7 @@ import { Listing } from "../table.js";
 export function undoPage(visit) {
     const listing = new Listing(visit, "acts");
     const list = visit.watch(() => request("GET undo", listing.range));
-    const advice = "One appears when a topic, records or a group's offsets are deleted. "
+    const advice = "One appears when a topic, a table, records or a group's offsets are deleted. "
         + "Those of topics and groups that you may not describe are not listed.";
     return () => [
         heading("Undo", "What was deleted is kept for a while, and can be brought back.",
@@ -42,7 +42,7 @@ const openRestore = (act, done) => openChange({
         act.kind === "enable_compaction" && textField("New topic", "as", { maxlength: 249 }),
         act.kind === "delete_topic" && choiceField("If a topic has that name", "present",
             [["refuse", "Change nothing"], ["replace", "Delete it and take its place"]]),
-        act.group === null && act.kind !== "delete_topic"
+        act.group === null && act.kind !== "delete_topic" && act.kind !== "delete_table"
             && choiceField("Groups that skipped the records", "positions",
                 [["rewind", "Take them back"], ["keep", "Keep their positions"]]),
         choiceField("If something is missing", "missing",

@@ -18,13 +18,15 @@ const PARTS = [
     ["overhead", "Overhead", "Indexes, spare and incoming files."],
     ["wal", "Write-ahead log", "Includes the newest records."],
     ["quarantine", "Quarantine", "Unusable files, for you to delete."],
+    ["tables", "Tables", "Iceberg tables in the data directory."],
     ["other", "Not Chronik's data", "Other files, and the file system."],
 ];
 
 /** @param {Api.DiskUsage} disk @param {number} position Only the first has topics. */
 function diskView(disk, position) {
     const { path, parts, used_bytes: used, free_bytes: free, total_bytes: total } = disk;
-    const listed = PARTS.filter(([part]) => position === 0 || parts[part] > 0);
+    const listed = PARTS.filter(
+        ([part]) => (position === 0 && part !== "tables") || parts[part] > 0);
     const width = (/** @type {number} */ bytes) => `${100 * bytes / (total || 1)}%`;
     const blocks = PARTS.map(([part], index) => h("rect", {
         "data-part": part, height: "100%", width: width(parts[part]),

@@ -104,6 +104,9 @@ static const console_file files[] = {
     {"pages/security.js", (const unsigned char[]){
 #embed "../../../console/pages/security.js" suffix(, 0)
     }},
+    {"pages/tables.js", (const unsigned char[]){
+#embed "../../../console/pages/tables.js" suffix(, 0)
+    }},
     {"pages/tiering.js", (const unsigned char[]){
 #embed "../../../console/pages/tiering.js" suffix(, 0)
     }},

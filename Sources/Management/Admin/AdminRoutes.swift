@@ -24,6 +24,8 @@ import Synchronization
 /// | `/admin/links/{name}/{action}` | POST | Alter |
 /// | `/admin/undo` | GET | Describe |
 /// | `/admin/undo/restore`, `…/purge` | POST | Describe; the node checks the topic or group |
+/// | `/admin/tables`, `/admin/table` | GET | Describe |
+/// | `/admin/table/delete` | POST | Describe; the node checks the topic |
 package final class AdminRoutes: Sendable {
     private enum Route {
         case live
@@ -33,6 +35,7 @@ package final class AdminRoutes: Sendable {
         case report(ClusterReport)
         case link(LinkRoute)
         case undo(UndoRoute)
+        case table(TableRoute)
         case balancer(BalancerRoute)
 
         /// The operation on the cluster that a caller must be allowed; `nil` for a probe.
@@ -40,7 +43,8 @@ package final class AdminRoutes: Sendable {
             switch self {
             case .live, .ready: nil
             case .change, .link(.change), .balancer(.pin): .alter
-            case .query, .report, .link(.list), .link(.status), .link(.compare), .undo, .balancer:
+            case .query, .report, .link(.list), .link(.status), .link(.compare), .undo, .table,
+                .balancer:
                 .describe
             }
         }
@@ -48,6 +52,7 @@ package final class AdminRoutes: Sendable {
         var isPosted: Bool {
             switch self {
             case .undo(let route): route != .list
+            case .table(let route): route == .delete
             case .link(.compare): true
             default: needs == .alter
             }
@@ -57,7 +62,7 @@ package final class AdminRoutes: Sendable {
             switch self {
             case .query(.recoveryPoints), .change(.takeRecoveryPoint): true
             case .change(.verifyRecoveryPoint), .change(.takeOverBucket): true
-            case .link(.change), .link(.compare), .undo, .balancer: true
+            case .link(.change), .link(.compare), .undo, .table, .balancer: true
             default: false
             }
         }
@@ -82,6 +87,7 @@ package final class AdminRoutes: Sendable {
         let console: ConsoleRoutes.Node?
         let links: (any LinkBackend)?
         let undo: (any UndoBackend)?
+        let tables: (any TableBackend)?
         let balancer: (any BalancerBackend)?
         let reports: (any ClusterReports)?
     }
@@ -99,7 +105,10 @@ package final class AdminRoutes: Sendable {
             ("/admin/cluster/recovery-points", .query(.recoveryPoints)),
             ("/admin/cluster/recovery-point", .change(.takeRecoveryPoint)),
             ("/admin/cluster/take-over-bucket", .change(.takeOverBucket)),
-        ] + UndoRoute.allCases.map { ($0.adminPath, .undo($0)) } + reports
+        ] + UndoRoute.allCases.map { ($0.adminPath, .undo($0)) } + reports + tables
+    private static let tables: [(path: String, route: Route)] = TableRoute.allCases.map {
+        ("/admin/\($0.rawValue)", .table($0))
+    }
     private static let reports: [(path: String, route: Route)] = ClusterReport.allCases.map {
         ("/admin/cluster/\($0.rawValue)", .report($0))
     }
@@ -152,6 +161,7 @@ package final class AdminRoutes: Sendable {
         console backend: (any ConsoleBackend)? = nil,
         links: (any LinkBackend)? = nil,
         undo: (any UndoBackend)? = nil,
+        tables: (any TableBackend)? = nil,
         balancer: (any BalancerBackend)? = nil,
         reports: (any ClusterReports)? = nil
     ) {
@@ -166,6 +176,7 @@ package final class AdminRoutes: Sendable {
                 console: console,
                 links: links,
                 undo: undo,
+                tables: tables,
                 balancer: balancer,
                 reports: reports
             )
@@ -289,6 +300,7 @@ package final class AdminRoutes: Sendable {
         case .report(let report): response = await respond(node.reports, report, request, caller)
         case .link(let link): response = await respond(node.links, link, request.body, caller)
         case .undo(let undo): response = await respond(node.undo, undo, request, caller)
+        case .table(let table): response = await respond(node.tables, table, request, caller)
         case .balancer(let asked):
             guard let balancer = node.balancer else { return { notServing } }
             response = await asked.response(from: balancer, to: caller)
@@ -326,6 +338,23 @@ package final class AdminRoutes: Sendable {
                 allowed: route.parameterNames
             )
             return .json(try await undo.respond(to: route, parameters, from: caller))
+        } catch {
+            return error.response
+        }
+    }
+
+    private static func respond(
+        _ tables: (any TableBackend)?,
+        _ route: TableRoute,
+        _ request: AdminRequest,
+        _ caller: AdminCaller
+    ) async -> AdminResponse {
+        guard let tables else { return notServing }
+        let caller = UndoCaller(caller, request: "\(request.method) \(request.path)")
+        do {
+            let names = route.parameterNames
+            let parameters = try ConsoleRoutes.parameters(of: request, allowed: names)
+            return .json(try await tables.respond(to: route, parameters, from: caller))
         } catch {
             return error.response
         }

@@ -53,6 +53,9 @@ package struct UndoCaller: Sendable {
 
     package var identity: ClientIdentity { caller.identity }
 
+    /// False for the holder of the admin token.
+    package var isBoundByAcls: Bool { caller.acls != nil }
+
     package func may(_ operation: AclOperation, on type: ResourceType, _ name: String) -> Bool {
         caller.acls?.allows(identity, operation, on: type, name) ?? true
     }

@@ -37,6 +37,8 @@ package final class Node: Sendable {
         package var objectStorage: ObjectStorageSettings?
         package var bucketReplication = BucketReplicationSettings()
         package var tables = TableOptions()
+        /// The default properties that the Iceberg catalog gives its readers.
+        package var catalogDefaults: [String: String] = [:]
         /// The program's release.
         package var version = "unreleased"
         package var firstUsers: FirstUsers?
@@ -206,7 +208,8 @@ package final class Node: Sendable {
             clients,
             undoLayer,
             links: links,
-            registry: registry
+            registry: registry,
+            tables: tables
         )
         proxy = HTTPProxy(
             ProxyNode(
@@ -216,6 +219,8 @@ package final class Node: Sendable {
                 accessControl: clients.accessControl,
                 groups: coordination.groups,
                 registry: registry,
+                tables: tables.reports,
+                catalogDefaults: boot.settings.catalogDefaults,
                 maxShareSessions: broker.options.maxShareSessions,
                 metrics: metrics,
                 on: boot.platform

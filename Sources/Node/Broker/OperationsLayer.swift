@@ -15,6 +15,7 @@ import Registry
 import Security
 import ServerDefaults
 import ShareDelivery
+import Tables
 
 /// Backups, statistics, metrics, and the backend of the admin port.
 struct OperationsLayer: Sendable {
@@ -92,7 +93,8 @@ struct OperationsLayer: Sendable {
         _ clients: ClientLayer,
         _ undoLayer: UndoLayer,
         links: LinkService,
-        registry: RegistryService
+        registry: RegistryService,
+        tables: TableService
     ) -> ConsoleSources {
         let history = ClusterHistory(
             control.cluster,
@@ -119,6 +121,13 @@ struct OperationsLayer: Sendable {
                 forecasts: undoLayer.forecasts,
                 remains: undoLayer.remains,
                 audit: clients.audit
+            ),
+            tables: TableAPI(
+                control.cluster,
+                tables: tables,
+                forecasts: undoLayer.forecasts,
+                audit: clients.audit,
+                worker: control.worker
             ),
             connections: ClusterConnections(
                 control.cluster,

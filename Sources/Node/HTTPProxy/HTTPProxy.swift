@@ -102,6 +102,7 @@ package final class HTTPProxy: ProxyBackend, LongCallHandler, @unchecked Sendabl
         case .receive: try await queues.receive(call)
         case .acknowledge: try await queues.acknowledge(call)
         case .consumer: try await consumers.respond(to: call)
+        case .catalog: try await CatalogRoutes(call: call).respond()
         }
     }
 }

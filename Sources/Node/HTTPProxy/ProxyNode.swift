@@ -7,6 +7,7 @@ import NodeCore
 import Partitions
 import Platform
 import Registry
+import Tables
 
 /// The services of a node that the HTTP port's routes use.
 package final class ProxyNode: @unchecked Sendable {
@@ -17,6 +18,9 @@ package final class ProxyNode: @unchecked Sendable {
     let accessControl: AccessControl
     let groups: GroupService
     let registry: RegistryService
+    let tables: TableReports
+    /// The properties with which readers of the catalog find the object store; no credentials.
+    let catalogDefaults: [String: String]
     let maxShareSessions: Int
     let metrics: ProxyMetrics
     package let memory: PortMemory
@@ -32,6 +36,8 @@ package final class ProxyNode: @unchecked Sendable {
         accessControl: AccessControl,
         groups: GroupService,
         registry: RegistryService,
+        tables: TableReports,
+        catalogDefaults: [String: String],
         maxShareSessions: Int,
         metrics: MetricsRegistry,
         on platform: any HostPlatform
@@ -39,6 +45,7 @@ package final class ProxyNode: @unchecked Sendable {
         (self.cluster, self.cache, self.clients) = (cluster, cache, clients)
         (self.accessControl, self.groups, self.registry) = (accessControl, groups, registry)
         (self.maxShareSessions, self.platform) = (maxShareSessions, platform)
+        (self.tables, self.catalogDefaults) = (tables, catalogDefaults)
         memory = PortMemory(limit: cluster.memory.budget.limit / 8)
         self.metrics = ProxyMetrics(in: metrics, memory: memory)
     }

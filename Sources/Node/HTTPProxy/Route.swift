@@ -1,3 +1,4 @@
+import Admin
 import KafkaWire
 import NodeClient
 
@@ -32,16 +33,24 @@ enum Route: String, CaseIterable {
     case seek = "POST /consumers/{group}/instances/{instance}/positions"
     case seekToBeginning = "POST /consumers/{group}/instances/{instance}/positions/beginning"
     case seekToEnd = "POST /consumers/{group}/instances/{instance}/positions/end"
+    case catalogConfig = "GET /iceberg/v1/config"
+    case namespaces = "GET /iceberg/v1/namespaces"
+    case namespace = "GET /iceberg/v1/namespaces/{namespace}"
+    case namespaceExists = "HEAD /iceberg/v1/namespaces/{namespace}"
+    case tables = "GET /iceberg/v1/namespaces/{namespace}/tables"
+    case table = "GET /iceberg/v1/namespaces/{namespace}/tables/{table}"
+    case tableExists = "HEAD /iceberg/v1/namespaces/{namespace}/tables/{table}"
 
     /// The label of a route's metrics.
     enum Kind: String, CaseIterable {
-        case metadata, produce, read, events, receive, acknowledge, consumer
+        case metadata, produce, read, events, receive, acknowledge, consumer, catalog
     }
 
     /// A route, and the segments of a request's path that stand for its variables.
     struct Match {
         let route: Route
         var topic = "", partition = "", cluster = "", group = "", instance = ""
+        var namespace = "", table = ""
     }
 
     private static let patterns = allCases.map { route in
@@ -60,6 +69,9 @@ enum Route: String, CaseIterable {
         case .events: .events
         case .receive: .receive
         case .acknowledge: .acknowledge
+        case .catalogConfig, .namespaces, .namespace, .namespaceExists, .tables, .table,
+            .tableExists:
+            .catalog
         default: .consumer
         }
     }
@@ -83,17 +95,22 @@ enum Route: String, CaseIterable {
                 case "{partition}": match.partition = value
                 case "{cluster}": match.cluster = value
                 case "{instance}": match.instance = value
+                case "{namespace}": match.namespace = value
+                case "{table}": match.table = value.asWireString
                 default: break
                 }
             }
             return match
+        }
+        if segments.first == CatalogError.pathRoot {
+            throw CatalogRoutes.refusal(of: method, at: segments)
         }
         guard methods.isEmpty else {
             throw ProxyError(.badMethod, "this path takes \(methods.joined(separator: " or "))")
         }
         throw ProxyError(
             .noRoute,
-            "no such path; paths begin with /topics, /queues, /consumers, /brokers or /v3/clusters"
+            "no such path; paths begin with /topics, /queues, /consumers, /brokers, /iceberg or /v3/clusters"
         )
     }
 }

@@ -6,6 +6,7 @@ import NodeCore
 import Partitions
 import Platform
 import Registry
+import Security
 
 /// Runs a ``TableWriter`` for each table that this node writes; without tables it does nothing.
 package final class TableService: @unchecked Sendable {
@@ -80,6 +81,19 @@ package final class TableService: @unchecked Sendable {
         node.cluster.loop.execute { [self] in
             (state, writers, node.isStopped) = (.stopped, [:], true)
         }
+    }
+
+    /// Hides the table under an act, and turns its topic's `iceberg.mode` off; callers check the ACLs.
+    ///
+    /// `client` is `nil` for a caller whom no ACL binds.
+    package func delete(
+        _ table: TopicTable,
+        by principal: Principal,
+        for client: ClientIdentity?
+    ) async throws(MetadataError) {
+        var command = MetadataCommand(.table(.delete(folder: table.folder)))
+        command.principal = principal.description
+        try await node.cluster.metadata.write(command, for: client).requireDone()
     }
 
     private func follow(_ changed: [MetadataImage.Topic]) {

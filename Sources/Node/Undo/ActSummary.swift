@@ -72,7 +72,7 @@ package struct ActSummary: Sendable, Equatable {
 }
 
 extension ActSummary {
-    init(_ act: UndoAct, in image: MetadataImage) {
+    package init(_ act: UndoAct, in image: MetadataImage) {
         let kind: Kind =
             switch act.kind {
             case .topicDeletion: .deleteTopic

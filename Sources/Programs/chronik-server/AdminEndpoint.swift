@@ -77,6 +77,7 @@ struct AdminEndpoint: Sendable {
             console: console,
             links: node.links,
             undo: node.console.undo,
+            tables: node.console.tables,
             balancer: node.balancer,
             reports: node.console
         )

@@ -152,6 +152,7 @@ enum ChronikServer {
                 worker: platform.makeWorker(name: "kerberos")
             )
             settings.objectStorage = try ObjectStores.nodeSettings(configuration, on: platform)
+            settings.catalogDefaults = ObjectStores.catalogDefaults(configuration)
             settings.bucketReplication.store = try ObjectStores.forReplication(
                 configuration,
                 on: platform

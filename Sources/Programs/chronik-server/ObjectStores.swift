@@ -1,5 +1,6 @@
 import Configuration
 import Cryptography
+import HTTP
 import ObjectStorage
 import Platform
 import S3
@@ -72,6 +73,18 @@ enum ObjectStores {
         settings.silenceMilliseconds = Int64(options.silenceMilliseconds)
         settings.encryptionKey = try encryptionKey(configuration)
         return settings
+    }
+
+    /// The endpoint and region that the operator has set, under Iceberg's names for Java and Python.
+    static func catalogDefaults(_ configuration: ServerConfiguration) -> [String: String] {
+        guard case .s3 = configuration.objectStore.url else { return [:] }
+        let s3 = configuration.objectStore.s3
+        let usesPathStyle = s3.usesPathStyle ?? s3.endpoint.map { _ in true }
+        let properties: [String: String?] = [
+            "s3.endpoint": s3.endpoint?.description, "s3.region": s3.region,
+            "client.region": s3.region, "s3.path-style-access": usesPathStyle?.description,
+        ]
+        return properties.compactMapValues { $0 }
     }
 
     static func encryptionKey(

@@ -27,7 +27,7 @@ enum ChronikProgram {
             sections: [.init("Output options", [Output.formatOption]), ConnectionKey.section]
         ),
         RecordCommands.all + ResourceCommands.all + SchemaCommands.all + ClusterCommands.all
-            + LinkCommands.all + UndoCommands.all + ManifestCommands.all
+            + TableCommands.all + LinkCommands.all + UndoCommands.all + ManifestCommands.all
             + LocalCommands.all
     )
 

@@ -323,7 +323,7 @@ struct HistoryCheckerTests {
             .notConverged, .wrongResponse, .twoOwners, .objectLost, .objectLeaked, .notOwner,
             .unauthorized, .securityChangeLost, .twoSchemas, .schemaChangeLost, .purgedRecordKept,
             .guaranteeBroken, .unboundedGrowth, .unsafeMove, .recordInClear, .storeDisturbed,
-            .needlessTraffic, .replicaIncomplete, .spaceNotFreed,
+            .needlessTraffic, .replicaIncomplete, .spaceNotFreed, .tableDiffers,
         ]
         expectEqual(HistoryViolation.Rule.allCases.count - elsewhere.count, 45)
     }

@@ -172,6 +172,7 @@ package struct HistoryViolation: Sendable, Hashable, CustomStringConvertible {
         case recordInClear = "record in the clear"
         case storeDisturbed = "disturbed by the store"
         case needlessTraffic = "needless traffic"
+        case tableDiffers = "table differs"
     }
 
     package let rule: Rule

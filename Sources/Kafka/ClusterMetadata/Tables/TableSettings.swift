@@ -78,6 +78,27 @@ package struct TableSettings: Sendable, Equatable {
             && value.map { modeKey.type.canonical($0) != modeKey.defaultValue } == true
     }
 
+    /// What a plan says about a new value of `iceberg.mode` that turns the table on.
+    package static func accessWarning(from old: String?, to new: String?) -> String? {
+        guard exports(key: modeKey.name, value: new), !exports(key: modeKey.name, value: old) else {
+            return nil
+        }
+        return "Whoever can read the object store, or the data directory of a node without one, can"
+            + " read the topic's table, whatever the ACLs."
+    }
+
+    /// What a plan says about a new value of `iceberg.retention.ms` that keeps fewer rows.
+    package static func retentionWarning(from old: String?, to new: String?) -> String? {
+        func limit(_ text: String?) -> Int64 {
+            text.flatMap(retentionKey.type.canonical).flatMap { Int64($0) }
+                .flatMap { $0 < 0 ? nil : $0 } ?? .max
+        }
+        guard limit(new) < limit(old) else { return nil }
+        return
+            "The topic's table drops the files whose rows are all older than \(retentionKey.name)."
+            + " This cannot be undone."
+    }
+
     /// Checks a new value of `iceberg.mode`.
     static func check(
         mode text: String,

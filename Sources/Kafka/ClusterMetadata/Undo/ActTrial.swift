@@ -58,6 +58,8 @@ package struct ActTrial: Sendable {
             // If the topics cannot be created again at all, no act yields to them.
             try? ActManager.freePartitions(count, in: &recreated)
         case .undo(.deleteRecords(let id, _, _)): topics = before.topic(id).map { [$0] } ?? []
+        case .table(.delete(let folder)):
+            topics = before.tables[folder].flatMap { before.topic($0.topicID) }.map { [$0] } ?? []
         case .alterEntityConfigs(.group(let id), _, _):
             func hold(in image: MetadataImage) -> Int64 {
                 image.shareGroupConfiguration(id, staticBroker: [:]).retentionExtensionMs

@@ -138,6 +138,8 @@ package enum ConsoleOperation: String, CaseIterable, Sendable {
     case registerSchema = "subject/register"
     case configureSubject = "subject/configure"
     case deleteSubject = "subject/delete"
+    case tables, table
+    case deleteTable = "table/delete"
     case acts = "undo"
     case undo = "undo/restore"
     case purge = "undo/purge"
@@ -156,7 +158,10 @@ package enum ConsoleOperation: String, CaseIterable, Sendable {
     }
 
     var mayTakeLong: Bool {
-        [.recoveryPoints, .acts, .undo, .purge, .requeue, .reassign, .deleteRecords].contains(self)
+        [
+            .recoveryPoints, .acts, .undo, .purge, .requeue, .reassign, .deleteRecords, .tables,
+            .table, .deleteTable,
+        ].contains(self)
     }
 
     var method: String { parameterNames.contains("dry_run") ? "POST" : "GET" }
@@ -169,6 +174,9 @@ package enum ConsoleOperation: String, CaseIterable, Sendable {
         case .acts: UndoRoute.list.parameterNames
         case .undo: UndoRoute.restore.parameterNames
         case .purge: UndoRoute.purge.parameterNames
+        case .tables: TableRoute.list.parameterNames
+        case .table: TableRoute.details.parameterNames
+        case .deleteTable: TableRoute.delete.parameterNames
         case .node: ["id"]
         case .quotas: page
         case .subjects: page + ["deleted"]

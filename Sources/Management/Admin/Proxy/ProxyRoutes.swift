@@ -1,3 +1,4 @@
+import JSONParsing
 import Platform
 import Security
 import Synchronization
@@ -97,7 +98,18 @@ package final class ProxyRoutes: HTTPRoutes {
 
     package func finish(_ response: AdminResponse, to request: AdminRequest) -> AdminResponse {
         var response = response
-        if response.status == 503, request.method == "GET", request.segments.last == "events" {
+        let isCatalog = request.segments.first == CatalogError.pathRoot
+        if isCatalog, response.contentType == Self.contentType,
+            let message = (try? JSONReader.parse(response.body[...]))?["message"]?.stringValue
+        {
+            // The server, the logins and the port's limits have one form of error for all paths.
+            let headers = response.headers
+            response = CatalogError(response.status, message).response
+            response.headers += headers
+        }
+        if response.status == 503, request.method == "GET", request.segments.last == "events",
+            !isCatalog
+        {
             // EventSource gives up for good after any other status. Without an empty line there is
             // no event, which could reset the last event's id.
             let text = ": \(response.body.filter { !$0.isNewline })\nretry: 1000\n"

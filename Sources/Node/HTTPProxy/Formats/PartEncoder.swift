@@ -43,23 +43,18 @@ enum PartEncoder: Sendable {
             )
             return try await registry.respond(to: request, as: caller)
         }
-        let id: Int64? =
-            switch source {
-            case .id(let id): Int64(id)
-            case .version(let version):
-                try await ask("GET", [version.map { "\($0)" } ?? "latest"])["id"]?.integerValue
-            case .text(let text, let type):
-                try await ask(
-                    "POST",
-                    [],
-                    .object(["schema": .string(text), "schemaType": .string(type.rawValue)])
-                )["id"]?.integerValue
-            }
-        let found = try await registry.schema(
-            .id(Int32(clamping: id ?? -1)),
-            subject: subject,
-            as: caller
-        )
+        let found: ResolvedSchema
+        switch source {
+        case .id(let id): found = try await registry.schema(.id(id), subject: subject, as: caller)
+        case .version(let version):
+            found = try await registry.schema(version: version, of: subject, as: caller)
+        case .text(let text, let type):
+            let body = JSONValue.object([
+                "schema": .string(text), "schemaType": .string(type.rawValue),
+            ])
+            let id = Int32(clamping: try await ask("POST", [], body)["id"]?.integerValue ?? -1)
+            found = try await registry.schema(.id(id), subject: subject, as: caller)
+        }
         self = .schema(found, part)
         // Another subject's schema has not passed this one's check of compatibility.
         guard case .id = source,

@@ -139,7 +139,9 @@ struct LinkComparer {
         ]
         let hasSchemas = context.image.topics(of: link).contains(where: \.topic.holdsSchemas)
         return StateKind.allCases.compactMap { kind in
+            // Differences are stored, and a node below level 6 cannot read the kind `table`.
             guard kind != .records, kind != .schemas || hasSchemas,
+                kind != .table || context.image.featureLevel >= .level6,
                 needed[kind].map(link.extras.contains) ?? true
             else { return nil }
             return switch kind.outcome(of: .failover) {

@@ -41,7 +41,7 @@ struct Comparison: Sendable {
             FollowedAcls(), FollowedUsers(), FollowedQuotas(), FollowedSubscriptions(),
             // An undo restores a retention before its records, so the records are compared first.
             TopicFollowing(), FollowedStarts(on: context.loop), TopicConfigs(), RecordFollowing(),
-            ProducerListing(), LinkListing(), TokenListing(),
+            ProducerListing(), LinkListing(), TokenListing(), TableListing(),
             // A group's configuration is copied before its first job.
             FollowedSchemas(), FollowedGroupConfigs(on: context.loop),
             FollowedPositions(on: context.loop), FollowedDeliveries(on: context.loop),

@@ -49,7 +49,7 @@ extension LinkAudience {
         guard isRestricted else { return true }
         let parts = id.split(separator: ":", maxSplits: 1)
         guard parts.count == 2, let kind = StateKind(rawValue: String(parts[0])),
-            [.records, .topic, .producers].contains(kind)
+            [.records, .topic, .producers, .table].contains(kind)
         else { return false }
         let topic = String(parts[1].prefix { $0 != "/" })
         return ![Difference.wholeKind, "*", "more"].contains(topic) && mayDescribe(topic)

@@ -18,6 +18,7 @@ package struct ConsoleSources: ClusterReports {
     let admin: any AdminView
     let links: any LinkBackend
     package let undo: UndoAPI
+    package let tables: TableAPI
     package let connections: ClusterConnections
     package let usage: DiskUsageService
     let balancer: BalancerService
@@ -39,6 +40,7 @@ package struct ConsoleSources: ClusterReports {
         admin: any AdminView,
         links: any LinkBackend,
         undo: UndoAPI,
+        tables: TableAPI,
         connections: ClusterConnections,
         usage: DiskUsageService,
         balancer: BalancerService,
@@ -59,6 +61,7 @@ package struct ConsoleSources: ClusterReports {
         self.admin = admin
         self.links = links
         self.undo = undo
+        self.tables = tables
         self.connections = connections
         self.usage = usage
         self.balancer = balancer

@@ -90,6 +90,11 @@ package final class NodeConsole: ConsoleBackend {
             let caller = UndoCaller(caller, request: request, readOnlyReason: client.readOnlyReason)
             return try await sources.undo.respond(to: route, parameters, from: caller)
         }
+        func table(_ route: TableRoute) async throws(ConsoleError) -> JSONValue {
+            let request = "\(route == .delete ? "POST" : "GET") /api/v1/\(route.rawValue)"
+            let caller = UndoCaller(caller, request: request, readOnlyReason: client.readOnlyReason)
+            return try await sources.tables.respond(to: route, parameters, from: caller)
+        }
         func report(_ report: ClusterReport) async throws(ConsoleError) -> JSONValue {
             try client.require(.describe, on: .cluster, for: .describeCluster)
             return try await sources.report(report, parameters, for: caller)
@@ -98,6 +103,9 @@ package final class NodeConsole: ConsoleBackend {
         case .acts: return try await undo(.list)
         case .undo: return try await undo(.restore)
         case .purge: return try await undo(.purge)
+        case .tables: return try await table(.list)
+        case .table: return try await table(.details)
+        case .deleteTable: return try await table(.delete)
         case .createTopic: return try await run(TopicCreation.self)
         case .configureTopic: return try await run(TopicReconfiguration.self)
         case .addPartitions: return try await run(PartitionAddition.self)

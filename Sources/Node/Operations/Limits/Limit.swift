@@ -22,6 +22,7 @@ enum Limit: String, CaseIterable {
     case quotaEntities = "quota_entities"
     case delegationTokens = "delegation_tokens"
     case links
+    case tables
     case metricsSubscriptions = "metrics_subscriptions"
     case purges
     case schemaBytes = "schema_bytes"
@@ -95,6 +96,7 @@ enum Limit: String, CaseIterable {
         case .delegationTokens:
             ("delegation tokens", "expire some, or lower delegation.token.expiry.time.ms")
         case .links: ("links", "delete unused links")
+        case .tables: ("tables", "delete unused tables, and purge those acts")
         case .metricsSubscriptions: ("subscriptions to client metrics", "delete or merge some")
         case .purges: ("concurrent purges", "see what they wait for with `chronik undo list`")
         case .schemaBytes, .producersMemory, .abortedTransactionsMemory, .groupsMemory,

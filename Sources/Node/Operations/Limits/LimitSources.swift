@@ -78,6 +78,7 @@ package struct LimitSources: Sendable {
                 ($0.delegationTokens.count(validAt: now), DelegationTokenTable.maxCount)
             }
         case .links: image.map { ($0.links.all.count, ClusterLink.maxCount) }
+        case .tables: image.map { ($0.tables.count, TableState.maxTables) }
         case .metricsSubscriptions:
             image.map { ($0.clientMetricsConfigs.count, ClientMetricsSubscription.maxCount) }
         case .purges: image.map { ($0.undo.inProgress.count, UndoState.maxActs) }

@@ -15,8 +15,13 @@ package final class DiskUsageService: NodeCallHandler {
         case unknown(reason: String)
 
         static let layout = Layout<Self>(cases: [
-            Case(1, Self.measured) { if case .measured(let usage) = $0 { usage } else { nil } },
+            Case(1, Self.measured) {
+                if case .measured(let usage) = $0, !usage.hasTables { usage } else { nil }
+            },
             Case(2, Self.unknown) { if case .unknown(let reason) = $0 { reason } else { nil } },
+            Case(3, Self.measured, as: NodeUsage.layoutWithTables) {
+                if case .measured(let usage) = $0, usage.hasTables { usage } else { nil }
+            },
         ])
     }
 

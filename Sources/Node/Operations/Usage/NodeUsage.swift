@@ -58,6 +58,8 @@ struct NodeUsage: Sendable, BinaryCodable {
         var topics = TopicBytes()
         var wal = 0
         var quarantine = 0
+        /// Only ``NodeUsage/layoutWithTables`` has it.
+        var tables = 0
 
         static let layout = Layout.constant(Self())
             .then(\.path, as: .shortText)
@@ -70,10 +72,10 @@ struct NodeUsage: Sendable, BinaryCodable {
         fileprivate var json: JSONValue {
             let used = max(0, total - free)
             // On a file system that compresses, files can exceed the used space.
-            let other = max(0, used - (topics.total + wal + quarantine))
+            let other = max(0, used - (topics.total + wal + quarantine + tables))
             let rest: [(name: String, value: JSONValue)] = [
                 ("wal", .integer(wal)), ("quarantine", .integer(quarantine)),
-                ("other", .integer(other)),
+                ("tables", .integer(tables)), ("other", .integer(other)),
             ]
             return .object([
                 "path": .string(path), "total_bytes": .integer(total), "used_bytes": .integer(used),
@@ -94,6 +96,14 @@ struct NodeUsage: Sendable, BinaryCodable {
         .then(\.time)
         .then(\.disks)
         .then(\.topics, as: .repeated(Topic.layout, limit: maxTopics))
+
+    /// For a node with tables in its data directory, which needs feature level 6.
+    static let layoutWithTables = Layout.constant(Self())
+        .then(\.time)
+        .then(\.disks, as: .list(Disk.layout.then(\.tables, as: amount)))
+        .then(\.topics, as: .repeated(Topic.layout, limit: maxTopics))
+
+    var hasTables: Bool { disks.contains { $0.tables > 0 } }
 
     /// Hidden topics, and those beyond the limit, appear only as one sum.
     func json(limit: Int, isVisible: (String) -> Bool) -> JSONValue {

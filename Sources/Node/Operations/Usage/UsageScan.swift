@@ -74,7 +74,9 @@ struct UsageScan {
         var usage = NodeUsage(time: time, topics: Array(topics.prefix(NodeUsage.maxTopics)))
         var devices: [UInt64?] = []
         let rootDevice = try device(of: root)
-        for name in ["/topics", "/wal", ""] {
+        let tablesName = "/" + DirectoryLayout.tablesName
+        let tables = try bytes(in: root + tablesName)
+        for name in ["/topics", "/wal", ""] + (tables > 0 ? [tablesName] : []) {
             let path = root + name
             let quarantine = try bytes(of: "\(path)/\(Quarantine.directoryName)")
             // The data directory's own volume matters only if it has data.
@@ -88,6 +90,7 @@ struct UsageScan {
             }
             usage.disks[index].quarantine += quarantine
             if name == "/wal" { usage.disks[index].wal = try bytes(in: path) }
+            if name == tablesName { usage.disks[index].tables = tables }
         }
         for topic in topics { usage.disks[0].topics.add(topic.bytes) }
         for index in usage.disks.indices {

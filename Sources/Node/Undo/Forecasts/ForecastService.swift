@@ -51,7 +51,14 @@ package struct ForecastService: Sendable {
         }
         let request: MetadataCommand.Request
         switch planned {
-        case .deleteTopics(let names): request = .deleteTopics(try names.distinct { $0 }.map(id))
+        case .deleteTopics(let names):
+            let names = names.distinct { $0 }
+            let ids = try names.map(id)
+            request = .deleteTopics(ids)
+            forecast.tables = zip(names, ids).compactMap { name, id in
+                image.tables.live(of: id).map { (name, $0.progress.totals.rows) }
+            }
+        case .deleteTable(let table): request = .table(.delete(folder: table.folder))
         case .deleteRecords(let name):
             // Below feature level 4 the controller has no such command.
             if let reason = image.reasonToKeepNothing(of: nil) {

@@ -10,6 +10,7 @@ import Security
 package enum PlannedAct: Sendable {
     case deleteTopics([String])
     case deleteRecords(topic: String)
+    case deleteTable(TopicTable)
     case configure(topic: String, [MetadataCommand.ConfigAlteration])
     /// The values of one broker, or the defaults of all.
     case configureBrokers(NodeID?, [MetadataCommand.ConfigAlteration])
@@ -38,6 +39,8 @@ package struct UndoForecast: Sendable {
     package var offsets: [(partition: TopicPartition, offsets: Range<Offset>)] = []
     /// What all replicas together must download before tiering can end, by their leaders' disks.
     var downloadBytes = 0.0
+    /// The topics whose tables would be deleted with them.
+    var tables: [(topic: String, rows: Int64)] = []
     /// Why not even the subjects are known.
     var failure: String?
     let time: ClusterTime
@@ -68,6 +71,13 @@ package struct UndoForecast: Sendable {
                     : "\(subjects.count) of them"
                 return text(of: kind, for: " for \(names)")
             }
+        }
+        let named = tables.filter { isVisible(.topic($0.topic)) }.map {
+            "\(TopicTable.name(ofTopic: $0.topic)) (\(counted($0.rows, "row")))"
+        }
+        if !named.isEmpty {
+            let noun = named.count == 1 ? "table" : "tables"
+            sentences.insert("This also deletes the \(noun) \(String.listing(named)).", at: 0)
         }
         if !displaced.isEmpty {
             sentences.append("It makes \(counted(displaced.count, "earlier act")) final early.")

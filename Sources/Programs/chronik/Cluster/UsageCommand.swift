@@ -15,6 +15,7 @@ struct UsageCommand: Command {
             The columns after FREE add up to USED. UNDO is deleted data that `chronik undo` can bring \
             back, HELD-JOBS are records that only unsettled jobs keep, and OVERHEAD is indexes, \
             preallocated space and replicas in transit. A topic's newest records count under WAL. \
+            TABLES are the Iceberg tables of a node without an object store. \
             OTHER is not Chronik's data. Exits with 1 if a node's usage is unknown.
             """,
         parameters: [node, limit]
@@ -22,7 +23,7 @@ struct UsageCommand: Command {
 
     private static let path = "admin/cluster/usage"
     private static let topicParts = ["records", "undo", "held_jobs", "overhead"]
-    private static let diskParts = topicParts + ["wal", "quarantine", "other"]
+    private static let diskParts = topicParts + ["wal", "quarantine", "tables", "other"]
 
     static func run(_ context: CommandContext) async throws {
         let (output, chosen) = (context.output, context.arguments.all(node).first)

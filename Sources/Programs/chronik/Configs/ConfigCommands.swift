@@ -143,9 +143,11 @@ enum ConfigUpdate {
         let client = BatchClient(context, cluster)
         let caching = await CachingRisk(after: changes, to: resource, entries, client)
         let pathWarning = pathWarning(for: changes, to: resource, entries)
+        let tableRisk = TableRisk(of: changes, entries)
         let needsPlan =
             risky.contains { !resource.keepsValue(after: $0, in: entries) }
-            || caching?.isInEffect == true || pathWarning != nil || context.arguments[Plan.dryRun]
+            || caching?.isInEffect == true || pathWarning != nil || tableRisk.loss != nil
+            || context.arguments[Plan.dryRun]
         // Only this broker is known to inherit the same value; on another, the key may delete.
         let mayDelete = risky.contains { !resource.shows($0, in: entries) }
         var isConfirmed = false
@@ -153,9 +155,10 @@ enum ConfigUpdate {
             try await resource.alter(changes, validateOnly: true, in: cluster)
             let effect = await ConfigEffect(of: changes, to: resource, entries, client)
             undo = effect.undo
-            let warnings: [String] = [caching?.text, pathWarning].compactMap(\.self).map {
-                " " + $0
-            }
+            let warnings: [String] = [caching?.text, pathWarning, tableRisk.access, tableRisk.loss]
+                .compactMap(\.self).map {
+                    " " + $0
+                }
             let plan = Plan(
                 "Change \(resource)" + (effect.deletes ? "; this can delete records." : ".")
                     + effect.text + warnings.joined(),
@@ -175,6 +178,7 @@ enum ConfigUpdate {
         // Present values are sent too: that checks the caller's right, and reloads a key store.
         try await resource.alter(changes, validateOnly: false, in: cluster)
         if let caching, !caching.isInEffect, !isConfirmed { context.output.note(caching.text) }
+        if let access = tableRisk.access, !isConfirmed { context.output.note(access) }
         func pending(in entries: [ConfigEntry]) -> [String] {
             changes.filter { !resource.shows($0, in: entries) }.map(\.key)
         }

@@ -139,7 +139,8 @@ struct ApplyPlan {
             }
             return Self.joined(
                 caching?.text,
-                ReplicationPath.warning(from: nil, to: new.config[ReplicationPath.key])
+                ReplicationPath.warning(from: nil, to: new.config[ReplicationPath.key]),
+                TableSettings.accessWarning(from: nil, to: new.config[TableSettings.modeKey.name])
             )
         case .addPartitions:
             return
@@ -160,16 +161,20 @@ struct ApplyPlan {
         let affectsCaching = changes.contains {
             $0.key == TopicWriteCaching.key || $0.key.hasPrefix("flush.")
         }
-        guard isRisky || path != nil || affectsCaching else { return nil }
+        let affectsTable = changes.contains { $0.key.hasPrefix(TableSettings.keyPrefix) }
+        guard isRisky || path != nil || affectsCaching || affectsTable else { return nil }
         let resource: ConfigResource = name.kind == .topic ? .topic(name.name) : .group(name.name)
         let entries = try await resource.read(from: client.cluster)
         let effect = await ConfigEffect(of: changes, to: resource, entries, client)
         differences += effect.differences
         if let undo = effect.undo { undoHints.append(undo) }
         let old = entries.first { $0.key == ReplicationPath.key }?.value
+        let tableRisk = TableRisk(of: changes, entries)
         return Self.joined(
             (effect.deletes ? "This can delete records." : "") + effect.text,
             await CachingRisk(after: changes, to: resource, entries, client)?.text,
+            tableRisk.access,
+            tableRisk.loss,
             path.flatMap {
                 ReplicationPath.warning(from: old, to: resource.value(after: $0, in: entries))
             }

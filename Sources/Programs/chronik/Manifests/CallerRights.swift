@@ -127,6 +127,7 @@ struct CallerRights {
             add(.describeConfigs, on: resource)
         }
         for step in comparison.steps {
+            if step.exportsRecords { add(.read, on: step.resource) }
             switch step.change {
             case .createTopic: add(.create, on: step.resource)
             case .addPartitions: add(.alter, on: step.resource)

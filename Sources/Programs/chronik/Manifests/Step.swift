@@ -52,6 +52,17 @@ struct Step {
         }
     }
 
+    /// Whether it gives a topic an `iceberg.mode`, which needs Read.
+    var exportsRecords: Bool {
+        switch change {
+        case .createTopic(let new):
+            new.config.contains { TableSettings.exports(key: $0.key, value: $0.value) }
+        case .configure(let changes):
+            changes.contains { TableSettings.exports(key: $0.key, value: $0.value) }
+        default: false
+        }
+    }
+
     /// The steps from `old`, which is `nil` if the cluster has nothing of the resource, to `new`.
     static func all(
         of resource: ResourceName,

@@ -11,8 +11,11 @@ struct DeletedState {
 
     /// The offsets that would be deleted; no range is empty.
     private let offsets: [TopicPartition: Range<Int64>]
+    /// A table is deleted with its topic, and outlasts any other deletion of records.
+    private let deletesTopics: Bool
 
-    init(_ offsets: [TopicPartition: Range<Int64>]) {
+    init(_ offsets: [TopicPartition: Range<Int64>], deletingTopics: Bool = false) {
+        deletesTopics = deletingTopics
         self.offsets = offsets.filter { !$0.value.isEmpty }
     }
 
@@ -24,7 +27,22 @@ struct DeletedState {
             let detail = "\(topic) loses up to \(Self.count(partitions.map(\.value)))"
             return Difference(.records, topic, .loses, .decision, detail)
         }
-        return records + (await groups(client))
+        let tables = deletesTopics ? [] : await tables(of: topics.map(\.key), client)
+        return records + tables + (await groups(client))
+    }
+
+    /// A caller without DescribeConfigs learns nothing of tables here.
+    private func tables(of topics: [String], _ client: BatchClient) async -> [Difference] {
+        guard client.context.target.isChronik else { return [] }
+        let mode = TableSettings.modeKey.name
+        let keys = topics.map { ConfigValues.Key(resource: .topic, name: $0, key: mode) }
+        let values = try? await ConfigValues(client: client.cluster).read(keys)
+        return keys.filter { TableSettings.exports(key: mode, value: values?[$0]?.text) }.map {
+            let detail =
+                "the table of \($0.name) keeps its rows, and records that are deleted before it has"
+                + " read them are a gap"
+            return Difference(.table, $0.name, .differs, .decision, detail)
+        }
     }
 
     private func groups(_ client: BatchClient) async -> [Difference] {

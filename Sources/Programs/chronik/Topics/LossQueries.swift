@@ -16,7 +16,10 @@ struct LossQueries {
     func ofDeleting(_ topics: [TopicInfo]) async -> Loss {
         let partitions = topics.flatMap(\.partitions)
         let bounds = await bounds(of: partitions, time: nil)
-        let deleted = DeletedState(bounds.mapValues { $0.start..<max($0.start, $0.end) })
+        let deleted = DeletedState(
+            bounds.mapValues { $0.start..<max($0.start, $0.end) },
+            deletingTopics: true
+        )
         return (
             partitions.reduce(into: RecordLoss()) { $0.add(bounds[$1]) },
             await deleted.differences(client)

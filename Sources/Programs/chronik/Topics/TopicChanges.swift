@@ -101,6 +101,7 @@ enum TopicCreate: Command {
                         CachingRisk(replicas: Int(topic.replicationFactor), context, value: value)?
                             .text,
                         ReplicationPath.warning(from: nil, to: value(ReplicationPath.key)),
+                        TableRisk(of: configs, []).access,
                     ].compactMap(\.self)
                 }
             }

@@ -55,8 +55,12 @@ struct UndoChange {
             context.output.note(try begun.text("summary"))
             try await waitForEnd(of: ids)
         }
-        let status: Cell = kind == .restore ? "undone" : "purged"
+        // A node before 0.6.0 does not send the list.
+        let remaining = (begun.json["remaining"]?.arrayValue ?? []).compactMap(\.stringValue)
+        let purged: Cell = remaining.isEmpty ? "purged" : "purged, but a table keeps its rows"
+        let status: Cell = kind == .restore ? "undone" : purged
         context.output.print(Table(["act", "status"], rows: ids.map { [.text($0), status] }))
+        for sentence in remaining { context.output.warn(sentence) }
     }
 
     private static func plan(_ response: AdminDocument) throws -> Plan {

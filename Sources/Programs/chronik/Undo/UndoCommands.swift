@@ -9,7 +9,7 @@ enum UndoCommands {
                 "undo",
                 "Brings back deleted topics, records and offsets, or erases them.",
                 details: """
-                    Deleting a topic or records, shortening retention, turning compaction on, and \
+                    Deleting a topic, a table or records, shortening retention, turning compaction on, and \
                     resetting or deleting a group's offsets are acts. Each can be undone for \
                     undo.retention.ms, a day by default.
                     """
@@ -93,6 +93,7 @@ enum UndoTopic: Command {
             A deleted topic returns with its offsets, configuration and groups' positions. Deleted \
             records return to their topic, and shortened retention gets its old values. After \
             compaction was turned on, the records return as a new topic, which --as names. \
+            A deleted table returns with its iceberg.mode. \
             Groups that had to skip the records go back to them, also while their members run.
             """,
         parameters: [
@@ -139,7 +140,8 @@ enum UndoPurge: Command {
         "Makes acts final, and erases what they have kept.",
         details: """
             With --topic, it also erases what was deleted for good under that name. \
-            Returns once no disk and no object has the records. If that takes longer than --wait, \
+            Returns once no disk and no object has the records, or else says that a table keeps \
+            their rows. If that takes longer than --wait, \
             it says what is awaited and exits with 1; the cluster goes on by itself.
             """,
         parameters: [act, UndoCommands.topic, UndoCommands.group, searchBucket, UndoCommands.wait]

@@ -193,7 +193,8 @@ extension TieredCluster {
             request.topicData[0].partitionData[0], nodes.simulation.clock.wallMilliseconds
         )
         request.topicData[0].partitionData = (0..<partitions).map { index in
-            var (data, builder) = (template, RecordBatchBuilder(baseTimestamp: 1_700_000_000_000))
+            var data = template
+            var builder = RecordBatchBuilder(baseTimestamp: 1_700_000_000_000)
             for _ in 0..<records {
                 builder.append(
                     key: nil,

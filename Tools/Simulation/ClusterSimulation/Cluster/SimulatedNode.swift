@@ -16,6 +16,7 @@ import RaftRuntime
 import Security
 import ServerDefaults
 import Simulator
+import Tables
 import WriteAheadLog
 
 /// One node's machine: its disk, and its current process.
@@ -331,6 +332,8 @@ struct ClusterShape {
     var balancer: BalancerPlan?
     var bucketReplication: BucketReplicationPlan?
     var hasRegistry = false
+    /// `nil` in a run without tables.
+    var tables: TableOptions?
     /// Further settings of every node.
     var brokerConfigs: [String: String] = [:]
     /// How many waiting jobs of a share group stay in memory; `nil` for the default.
@@ -481,6 +484,7 @@ struct ClusterShape {
         settings.transactions.keptRecords = 0
         settings.rack = bucketReplication?.rack(of: id) ?? balancer?.racks[Int(id) - 1]
         if let bucketReplication { settings.bucketReplication = bucketReplication.settings }
+        if let tables { settings.tables = tables }
         if balancer != nil { settings.broker.options.diskTimeoutMilliseconds = 3_000 }
         settings.broker.brokerConfigs.merge(balancer?.brokerConfigs ?? [:]) { $1 }
         settings.broker.brokerConfigs.merge(brokerConfigs) { $1 }

@@ -18,6 +18,7 @@ import Registry
 import ReplicaPlanning
 import SchemaRegistry
 import ShareDelivery
+import Tables
 import WriteAheadLog
 import WriteCaching
 #endif
@@ -208,6 +209,14 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
     case httpRefusalIgnored = "http-refusal-ignored"
     case httpRefusalNotRelayed = "http-refusal-not-relayed"
     case httpReleaseAccepts = "http-release-accepts"
+    case oldTableWriterCommits = "old-table-writer-commits"
+    case tableReadsAborted = "table-reads-aborted"
+    case tablePublishedEarly = "table-published-early"
+    case retentionIgnoresTables = "retention-ignores-tables"
+    case tableGapNotRecorded = "table-gap-not-recorded"
+    case tableIgnoresPoints = "table-ignores-points"
+    case tableKeepsPurgedRows = "table-keeps-purged-rows"
+    case pointHasLaterTables = "point-has-later-tables"
 
     /// Whether this build can plant the bug.
     package var isAvailable: Bool {
@@ -416,6 +425,14 @@ package enum PlantedClusterBug: String, Sendable, CaseIterable {
         case .httpRefusalIgnored: .httpRefusalIgnored
         case .httpRefusalNotRelayed: .httpRefusalNotRelayed
         case .httpReleaseAccepts: .httpReleaseAccepts
+        case .oldTableWriterCommits: .oldTableWriterCommits
+        case .tableReadsAborted: .tableReadsAborted
+        case .tablePublishedEarly: .tablePublishedEarly
+        case .retentionIgnoresTables: .retentionIgnoresTables
+        case .tableGapNotRecorded: .tableGapNotRecorded
+        case .tableIgnoresPoints: .tableIgnoresPoints
+        case .tableKeepsPurgedRows: .tableKeepsPurgedRows
+        case .pointHasLaterTables: .pointHasLaterTables
         default: nil
         }
     }

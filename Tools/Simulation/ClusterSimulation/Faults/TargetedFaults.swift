@@ -9,6 +9,7 @@ import RaftRuntime
 import Registry
 import ShareDelivery
 import Simulator
+import Tables
 import WriteAheadLog
 import WriteCaching
 
@@ -55,6 +56,8 @@ final class TargetedFaults {
         .mirrorStartFollowed, .mirrorGrown, .drainFinished, .mirrorPromotionProposed,
         .partitionsPromoted, .mirrorRejoined,
     ]
+    /// The trigger marks of a run with tables.
+    private static let tableMoments: [CoverageMark] = [.tableFilesWritten, .tableCommitted]
     /// How many of the first `moments` are about elections.
     private static let elections = 2
 
@@ -88,6 +91,7 @@ final class TargetedFaults {
         if world.shape.hasRegistry, generator.chance(1, in: 3) { kinds = Self.registryMoments }
         if world.plan.link != nil, generator.chance(1, in: 2) { kinds = Self.linkMoments }
         if world.caching != nil, generator.chance(1, in: 2) { kinds = Self.cachingMoments }
+        if world.shape.tables != nil, generator.chance(1, in: 2) { kinds = Self.tableMoments }
         watched = []
         for _ in 0..<1 + generator.below(3) { watched.insert(kinds[generator.below(kinds.count)]) }
         left = 1 + generator.below(6)

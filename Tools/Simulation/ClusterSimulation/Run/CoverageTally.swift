@@ -9,6 +9,7 @@ import RaftRuntime
 import Registry
 import ShareDelivery
 import Simulator
+import Tables
 import WriteAheadLog
 import WriteCaching
 

@@ -139,10 +139,12 @@ struct SwarmAudit {
         for job in jobs { swarm.ledger.deliver(job.id, to: SwarmPlan.shareGroup) }
     }
 
-    /// No file and no object may hold these records.
-    func checkErased(_ ids: Set<Int>) async throws(Abandoned) {
+    /// No file and no object may hold these records; a table keeps them unless it is erased too.
+    func checkErased(_ ids: Set<Int>, inTables: Bool) async throws(Abandoned) {
         var holders: [Int: String] = [:]
         func search(_ bytes: [UInt8], of place: String) {
+            guard inTables || !["tables/", "/data/tables/"].contains(where: place.hasPrefix)
+            else { return }
             for id in UndoLedger.names(in: bytes).compactMap({ Int($0) }) { holders[id] = place }
         }
         for node in site.world.nodes {

@@ -93,6 +93,11 @@ struct SwarmFullDisks {
         ]
         if site.plan.has(.tiering) { configs.append(("remote.storage.enable", "false")) }
         if site.chance(oneIn: 2) { configs[1].value = "1048576" }
+        if let tables = site.tables, site.chance(oneIn: 2) {
+            // Its hold must not keep a remedy from freeing the segments.
+            configs += tables.configs
+            tables.watch.purgedTopics.insert(name)
+        }
         let count = site.choose([1, 1, 2, 10])
         try await site.eventually {
             guard let topic = await site.topic(name) else {

@@ -30,10 +30,12 @@ package enum SwarmFeature: String, Sendable, CaseIterable {
     case deleteOffsets = "delete-offsets"
     case deleteGroup = "delete-group"
     case endTiering = "end-tiering"
+    case table
+    case deleteTable = "delete-table"
 
     static let acts: [Self] = [
         .deleteTopic, .deleteRecords, .shortenRetention, .enableCompaction, .resetOffsets,
-        .deleteOffsets, .deleteGroup, .endTiering,
+        .deleteOffsets, .deleteGroup, .endTiering, .deleteTable,
     ]
 
     /// These need the balancer: a seed without it draws none, and naming one adds it.
@@ -42,7 +44,9 @@ package enum SwarmFeature: String, Sendable, CaseIterable {
     /// One in so many seeds draws it.
     fileprivate var rarity: Int {
         switch self {
-        case .deleteTopic, .deleteRecords, .shortenRetention, .tiering, .streamsProtocol, .http: 3
+        case .deleteTopic, .deleteRecords, .shortenRetention, .tiering, .streamsProtocol, .http,
+            .table, .deleteTable:
+            3
         case .link, .restore, .balancer, .bucketReplication: 4
         case .enableCompaction, .resetOffsets, .deleteOffsets, .deleteGroup, .moves, .optOut,
             .endTiering:
@@ -128,15 +132,22 @@ struct SwarmPlan {
         self.run = run
         simulation = Simulation(seed: run.seed)
         var generator = simulation.makeGenerator()
-        // A generator of its own, so that the run of a seed without HTTP does not depend on it.
-        var ofHTTP = ClusterGenerator(seed: run.seed ^ Self.httpSalt)
+        // A generator of their own, so that the run of a seed without these does not depend on them.
+        let separate: [SwarmFeature] = [.http, .table, .deleteTable]
+        var other = ClusterGenerator(seed: run.seed ^ Self.httpSalt)
         let drawn = SwarmFeature.allCases.filter {
-            $0 == .http ? ofHTTP.chance(1, in: $0.rarity) : generator.chance(1, in: $0.rarity)
+            separate.contains($0)
+                ? other.chance(1, in: $0.rarity) : generator.chance(1, in: $0.rarity)
         }
         var features = Set(run.swarm?.features ?? drawn).union(run.swarm?.forced ?? [])
         let named = (run.swarm?.features ?? []) + (run.swarm?.forced ?? [])
         if !SwarmFeature.ofBalancer.isDisjoint(with: named) { features.insert(.balancer) }
         if !features.contains(.balancer) { features.subtract(SwarmFeature.ofBalancer) }
+        if named.contains(.deleteTable) { features.insert(.table) }
+        // A month's sizes must level off, and a table keeps all its rows.
+        if !features.contains(.table) || run.swarm?.days != nil {
+            features.subtract([.table, .deleteTable])
+        }
         if !features.isDisjoint(with: [.restore, .endTiering]) { features.insert(.tiering) }
         // Otherwise a month's bucket has only recovery points, whose list of deleted topics reaches
         // its limit much later.
@@ -246,7 +257,10 @@ struct SwarmPlan {
         shape.linkSyncMilliseconds = 500
         if has(.fullDisks), days == nil { SwarmFullDisks.adjust(&shape) }
         shape.isTiered = has(.tiering)
-        if shape.isTiered || usesBucket { shape.backupStore = SimulatedObjectStore(simulation) }
+        if has(.table) { shape.tables = SwarmTables.drawOptions(&generator) }
+        if shape.isTiered || usesBucket || has(.table) && run.nodes > 1 {
+            shape.backupStore = SimulatedObjectStore(simulation)
+        }
         if days == nil {
             // Frequent checks let an act take effect while the clients run.
             (shape.retentionCheckMilliseconds, shape.cleaner.backoffMilliseconds) = (500, 400)

@@ -21,6 +21,7 @@ package enum SwarmRun {
         let sites = (1...(plan.has(.link) ? 2 : 1)).map {
             SwarmSite(plan.drawCluster($0, clients: clients), of: swarm)
         }
+        swarm.worlds = sites.map(\.world)
         var story: [String] = []
         for site in sites {
             site.world.onNarrate = { [name = site.world.shape.site ?? ""] in
@@ -29,7 +30,10 @@ package enum SwarmRun {
             }
         }
         CoverageMark.watch { mark, a, b in
-            for site in sites { site.injectors.last?.met(mark, a, b) }
+            for site in sites {
+                site.injectors.last?.met(mark, a, b)
+                site.tables?.watch.met(mark)
+            }
         }
         defer { CoverageMark.watch(nil) }
         narrate?("features: \(SwarmFeature.allCases.filter(plan.has).map(\.rawValue))")
@@ -38,6 +42,9 @@ package enum SwarmRun {
             // A step that fails has reported its violation.
             try? await script.play()
             isDone.isSet = true
+        }
+        for watch in sites.compactMap(\.tables?.watch) {
+            Task(executorPreference: clients.loops[0]) { await watch.run() }
         }
         while !isDone.isSet, sites.allSatisfy(\.world.violations.isEmpty) {
             _ = plan.simulation.run(for: .milliseconds(50))

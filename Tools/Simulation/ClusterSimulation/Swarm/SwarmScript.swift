@@ -32,7 +32,10 @@ final class SwarmScript: @unchecked Sendable {
         // A link stops at a restore of its source, so a restore comes before it or after it.
         let restoresFirst = standby != nil && site.chance(oneIn: 3)
         if restoresFirst { try await restore() }
-        if !site.chance(oneIn: 4) { try await standby?.link() }
+        if !site.chance(oneIn: 4) {
+            try await standby?.link()
+            try await standby?.enableTables()
+        }
         var acts = SwarmFeature.acts.filter(plan.has).shuffled(using: &site.client.generator)
             .map { Mistake($0, plan.has(.purge) && site.chance(oneIn: 3)) }
         if let days = plan.days { try await play(days: days, with: acts) }
@@ -83,6 +86,7 @@ final class SwarmScript: @unchecked Sendable {
         try await applications.producer.stall()
         try await SwarmAudit(of: site).checkStored()
         try await SwarmAudit(of: site).checkDelivered()
+        try await TableAudit(of: site)?.check()
         try await LocalRetentionAudit(of: site).check()
         try await site.bucketReplication?.checkAtRest()
     }
@@ -108,6 +112,7 @@ final class SwarmScript: @unchecked Sendable {
         for change in site.reconfigurations { try await change.make(at: site) }
         await work(upTo: 2_000)
         await site.bucketReplication?.switchBriefly()
+        try await site.tables?.beginRound()
         if plan.has(.moves) { await site.moveReplica() }
         if site.chance(oneIn: 3), site.swarm.schemas.count < 4 {
             try await SwarmSchemas(site: site).evolve()
@@ -146,6 +151,7 @@ final class SwarmScript: @unchecked Sendable {
         try await site.bucketReplication?.switchBack()
         try await standby?.link()
         try await standby?.deleteOrphans()
+        for site in sites { try await site.tables?.endRound() }
     }
 
     private func beginFaults(_ kinds: ClusterFaults) {
@@ -160,8 +166,10 @@ final class SwarmScript: @unchecked Sendable {
         guard let standby else { return }
         try await applications.stop()
         try await SwarmAudit(of: site).checkStored()
+        try await TableAudit(of: site)?.check()
         try await site.bucketReplication?.checkAtRest()
         try await standby.promote()
+        site.swarm.isPromoted = true
         for node in site.world.nodes { node.kill() }
         (site, self.standby) = (standby.site, nil)
         applications = SwarmApplications(at: site)

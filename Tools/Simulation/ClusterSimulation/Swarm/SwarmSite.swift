@@ -28,8 +28,18 @@ final class Swarm: @unchecked Sendable {
     var accepted = AcceptedJobs()
     /// By offset, when the ``SwarmHTTPConsumer`` last got a tombstone of the changelog.
     var tombstonesOverHTTP: [Int64: Int64] = [:]
+    /// The primary's, and the standby's.
+    var worlds: [ClusterWorld] = []
+    var isPromoted = false
 
     init(_ plan: SwarmPlan) { (self.plan, ledger) = (plan, SwarmLedger(groups: plan.groups)) }
+
+    /// Whether a topic has cached its writes, and a machine has lost power or failed to sync.
+    var mayHaveLostCachedWrites: Bool {
+        (plan.has(.caching) || changedKeys.contains("write.caching"))
+            && (plan.faults.contains(.syncErrors)
+                || worlds.flatMap(\.nodes).contains { $0.disk.boots > 0 })
+    }
 
     /// In the registry's wire format: a zero, the schema's id, and the record's name.
     func value(of entry: SwarmLedger.Entry) -> ByteSlice? {
@@ -52,6 +62,8 @@ final class SwarmSite: @unchecked Sendable {
     private(set) lazy var balancer = SwarmBalancer(at: self)
     /// `nil` if the nodes send each other all records directly.
     private(set) lazy var bucketReplication = SwarmBucketReplication(at: self)
+    /// `nil` in a run without tables.
+    private(set) var tables: SwarmTables?
     /// Scheduled faults refer to their injector until the simulation ends.
     private(set) var injectors: [FaultInjector]
     /// Whether every replica has been in sync since the last faults.
@@ -65,9 +77,12 @@ final class SwarmSite: @unchecked Sendable {
         (self.swarm, self.world, injectors) = (swarm, world, [FaultInjector(world)])
         requests = UndoRequests("operator", in: world)
         world.isHealed = true
+        tables = SwarmTables(at: self)
     }
 
     var plan: SwarmPlan { swarm.plan }
+    /// Whether the run began with this cluster.
+    var isPrimary: Bool { world.shape.incarnation == 1 }
     var client: SimulatedClient { requests.client }
     var calls: UndoCalls { UndoCalls(client: client) }
     var now: Int64 { world.simulation.clock.now }
@@ -125,7 +140,8 @@ final class SwarmSite: @unchecked Sendable {
 
     /// The settings that a topic is created with.
     func configs(of topic: String) -> [SwarmPlan.Config] {
-        plan.configs(of: topic) + (bucketReplication?.configs ?? [])
+        let ofTable = plan.topics.contains(topic) ? tables?.configsAtCreation : nil
+        return plan.configs(of: topic) + (bucketReplication?.configs ?? []) + (ofTable ?? [])
     }
 
     /// The swarm's local limits keep nothing that is uploaded.
@@ -231,6 +247,7 @@ final class SwarmSite: @unchecked Sendable {
         let (node, percent) = (choose(world.nodes), choose([20, 20, 40]))
         node.disk.volume = (total: 200 << 20, usable: percent * (2 << 20))
         world.narrate("node \(node.id) has \(percent) % of its disk")
+        if percent == 20 { tables?.endHolds() }
         SwarmFeature.smallDisks.mark.hit()
     }
 
@@ -351,7 +368,8 @@ extension CoverageMark {
     static let lossAccepted = Self("promotion-loss-accepted")
 
     static let swarmMarks: [Self] =
-        SwarmFeature.allCases.map(\.mark) + balancerMarks + fullDiskMarks + httpMarks + [
+        SwarmFeature.allCases.map(\.mark) + balancerMarks + fullDiskMarks + httpMarks
+        + tableAuditMarks + [
             lossNamed, actUndone, topicReplaced, consumerReset, missingAccepted, lossAccepted,
             guaranteeChecked, mirrorUndoFollowed, mirrorPassedLoss, mirrorCopiedAnew,
             mirrorSourceReturned, ledInRack, fallbackNamed, groupRequestForwarded,

@@ -44,6 +44,7 @@ struct TopicCreation: ConsoleChange {
         var warnings = [
             TopicWriteCaching.risk(replicas: Int(result.replicationFactor), value),
             ReplicationPath.warning(from: nil, to: value(ReplicationPath.key)),
+            TableSettings.accessWarning(from: nil, to: value(TableSettings.modeKey.name)),
         ].compactMap(\.self)
         if result.replicationFactor == 1, client.image.brokers.count > 1 {
             warnings.append(
@@ -126,6 +127,11 @@ struct TopicReconfiguration: ConsoleChange {
         if let warning = ReplicationPath.warning(from: old[path], to: new[path]) {
             plan.warnings.append(warning)
         }
+        let (mode, retention) = (TableSettings.modeKey.name, TableSettings.retentionKey.name)
+        plan.warnings += [
+            TableSettings.accessWarning(from: old[mode], to: new[mode]),
+            TableSettings.retentionWarning(from: old[retention], to: new[retention]),
+        ].compactMap(\.self)
         if try parameters.flag("dry_run") {
             let planned = PlannedAct.configure(topic: topic.name, edits.map(\.alteration))
             let forecast = await client.sources.undo.forecasts.forecast(for: planned)

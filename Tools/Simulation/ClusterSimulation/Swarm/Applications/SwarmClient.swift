@@ -9,9 +9,20 @@ import Platform
 /// An application's client library: it keeps its metadata until a request fails.
 final class SwarmClient: @unchecked Sendable {
     // Unchecked: the simulation runs on one thread.
+    /// What a record has in common with its row in a table.
+    struct Content: Equatable {
+        let key: [UInt8]?
+        let value: [UInt8]?
+        let header: [UInt8]?
+
+        var id: Int? { SwarmClient.id(header: header, value: value) }
+    }
+
     struct Fetched {
         /// The committed records.
         var records: [(id: Int, offset: Int64)] = []
+        /// The same by offset, in a run with tables.
+        var contents: [Int64: Content] = [:]
         /// The jobs of the dead letters that have only the broker's headers.
         var jobsWithoutCopy: [(partition: TopicPartition, offset: Int64)] = []
         /// Where the next fetch begins.
@@ -118,6 +129,13 @@ final class SwarmClient: @unchecked Sendable {
             for record in records where record.offset.rawValue >= offset {
                 fetched.position = record.offset.rawValue + 1
                 guard !batch.isControl else { continue }
+                if site.plan.has(.table) {
+                    fetched.contents[record.offset.rawValue] = Content(
+                        key: record.key?.array,
+                        value: record.value?.array,
+                        header: record.headers.first { $0.key == Self.idHeader }?.value?.array
+                    )
+                }
                 let isLetter = site.plan.deadLetterTopics.contains(partition.topic)
                 if let id = isLetter ? id(ofJob: record) : id(of: record) {
                     fetched.records.append((id, record.offset.rawValue))

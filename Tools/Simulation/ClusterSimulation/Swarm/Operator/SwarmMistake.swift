@@ -80,7 +80,11 @@ final class SwarmMistake: @unchecked Sendable {
             let name = site.plan.days == nil ? site.choose(site.plan.topics) : SwarmPlan.orders
             let topic = try await site.obtain("listing \(name)") { await site.topic(name) }
             return TopicDeletion(site: site, topic: topic, applications: applications)
+        case .deleteTable:
+            guard let tables = site.tables else { throw Abandoned() }
+            return try await TableDeletion(at: site, tables)
         case .deleteRecords:
+            site.tables?.endHold(of: SwarmPlan.orders)
             let ends = try await site.offsets(.latest, in: SwarmPlan.orders)
             let spared = site.choose([0, 1, 4] as [Int64])
             return RecordDeletion(site: site, starts: ends.mapValues { max(0, $0 - spared) })
@@ -90,6 +94,7 @@ final class SwarmMistake: @unchecked Sendable {
         case .enableCompaction:
             return ConfigurationChange(site: site, config: ("cleanup.policy", "compact"))
         case .endTiering:
+            site.tables?.endHold(of: SwarmPlan.orders)
             let isLimited = site.limitsLocalRetention(of: SwarmPlan.orders)
             return TieringEnd(site: site, limitsLocalRetention: isLimited)
         default:
@@ -228,6 +233,7 @@ final class SwarmMistake: @unchecked Sendable {
     /// As `chronik undo purge` does for a name: its acts, and what was deleted for good.
     func purge() async throws(Abandoned) {
         site.swarm.accepted.suspend()
+        let folders = try await beginPurgeOfTables()
         try await purgeActs()
         if case .topic(let name) = act.subject {
             try await site.eventually {
@@ -240,13 +246,29 @@ final class SwarmMistake: @unchecked Sendable {
             try await purgeActs()
         }
         site.world.narrate("the act is purged")
+        try await site.tables?.checkErased(folders)
         try await site.awaitRecovery()
         try await act.conclude(isUndone: false)
         excuse()
         SwarmFeature.purge.mark.hit()
         guard kind == .deleteTopic || kind == .deleteRecords else { return }
         let erased = site.swarm.ledger.entries.values.filter(act.covers).map(\.id)
-        try await SwarmAudit(of: site).checkErased(Set(erased))
+        try await SwarmAudit(of: site).checkErased(Set(erased), inTables: kind == .deleteTopic)
+    }
+
+    /// Returns the folders of the tables that the purge must erase.
+    private func beginPurgeOfTables() async throws(Abandoned) -> [String] {
+        guard let tables = site.tables, case .topic(let name) = act.subject else { return [] }
+        tables.watch.purgedTopics.insert(name)
+        if let deletion = act as? TableDeletion { return [deletion.table.folder] }
+        if let topic = (act as? TopicDeletion)?.topic {
+            tables.watch.sample()
+            return tables.watch.tables.filter { $1.topicID == topic.id }.keys.sorted()
+        }
+        for act in try await site.obtain("listing acts", acts) {
+            try await tables.checkRemainder(ofAct: act.id)
+        }
+        return []
     }
 
     private func purgeActs() async throws(Abandoned) {

@@ -26,6 +26,9 @@ struct SwarmRestore {
         for id in Set(site.swarm.ledger.entries.keys).subtracting(saved) {
             site.swarm.ledger.place(id, at: -1)
         }
+        // A point's tables are older than its logs, which may have deleted records meanwhile.
+        site.tables?.endHolds()
+        await site.tables?.watch.beginRestore(from: point)
         site.world.forgetElections()
         site.balancer?.forgetMoves()
         for node in site.world.nodes {
@@ -53,7 +56,9 @@ struct SwarmRestore {
         }
         site.startNodes()
         try await site.awaitRecovery()
+        try await site.tables?.watch.endRestore()
         _ = await site.calls.call { await $0.admin.takeOverBucket() }
+        try await site.tables?.endRound()
         SwarmFeature.restore.mark.hit()
     }
 }

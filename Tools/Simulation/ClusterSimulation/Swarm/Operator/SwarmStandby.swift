@@ -38,6 +38,15 @@ struct SwarmStandby: Sendable {
         }
     }
 
+    /// Gives the mirrors tables of their own, which the link does not.
+    func enableTables() async throws(Abandoned) {
+        guard let tables = site.tables else { return }
+        for topic in site.plan.topics {
+            _ = try await site.obtain("the mirror of \(topic)") { await site.topic(topic) }
+            try await tables.enable(topic)
+        }
+    }
+
     /// Follows the health's advice for a mirror whose source topic was deleted for good.
     func deleteOrphans() async throws(Abandoned) {
         let live = try await source.obtain("listing topics", source.requests.topics).map(\.id)
