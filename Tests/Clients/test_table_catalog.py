@@ -7,7 +7,7 @@ from pyiceberg.catalog import load_catalog
 from pyiceberg.exceptions import ForbiddenError, NoSuchTableError, UnauthorizedError
 
 import tables
-from http_api import OPERATIONS, HTTPBroker, Port, b64
+from http_api import OPERATIONS, HTTPBroker, Port
 from ports import free_address
 from table_node import PASSWORD, TableNode
 from waiting import eventually
@@ -27,8 +27,8 @@ def node(tmp_path_factory):
 
 
 def catalog(node, user):
-    login = {"header.Authorization": "Basic " + b64(f"{user}:{PASSWORD}".encode())}
-    return load_catalog("c", type="rest", uri=f"http://{node.http_address}/iceberg", **login)
+    login = {"type": "basic", "basic": {"username": user, "password": PASSWORD}}
+    return load_catalog("c", type="rest", uri=f"http://{node.http_address}/iceberg", auth=login)
 
 
 def failure(response):

@@ -4,7 +4,7 @@ import json
 import warnings
 
 import pytest
-from confluent_kafka import KafkaError, KafkaException
+from confluent_kafka import KafkaError, KafkaException, Producer
 from confluent_kafka.admin import (
     AdminClient,
     AlterConfigOpType,
@@ -12,9 +12,10 @@ from confluent_kafka.admin import (
     ConfigResource,
     NewTopic,
 )
+from confluent_kafka.schema_registry import Schema, SchemaRegistryClient
 
 import tables
-from table_node import TableNode
+from table_node import PASSWORD, TableNode
 from waiting import SECONDS, eventually
 
 pytestmark = pytest.mark.xdist_group("table-commands")
@@ -35,7 +36,7 @@ def listed(chronik):
 
 def mode(node, topic):
     entries = node.admin.json("config", "get", "--topic", topic)
-    return {entry["key"]: entry["value"] for entry in entries}["iceberg.mode"]
+    return {entry["key"]: entry["value"] for entry in entries}.get("iceberg.mode")
 
 
 def test_a_table_is_listed_and_described(node):
@@ -45,7 +46,7 @@ def test_a_table_is_listed_and_described(node):
     table = node.admin.json("table", "describe", "shop.orders")
     assert table["partitions"] == [{"partition": 0, "first_offset": 0, "next_offset": 5, "lag": 0}]
     expected = {"name": "shop_orders", "mode": "key_value", "rows": 5, "error_rows": 0, "lag": 0}
-    assert table.items() >= (expected | {"gaps": [], "problem": None}).items()
+    assert table.items() >= (expected | {"gaps": [], "stall_reason": None}).items()
     folder = tables.Tables(node.data_dir)
     assert table["location"] == eventually(lambda: folder.location("shop.orders"), "it is there")
     files = tables.data_files(tables.StaticTable.from_metadata(table["location"]))
@@ -109,7 +110,7 @@ def test_a_deletion_is_planned_undone_and_purged(node):
     assert f"chronik undo topic deleted --act {act['id']}" in done.stderr
     assert (act["kind"], act["principal"], act["records"]) == ("delete_table", "User:admin", 3)
     assert node.console().get("undo", topic="deleted")["acts"][0]["kind"] == "delete_table"
-    assert "deleted" not in listed(admin) and mode(node, "deleted") == "disabled"
+    assert "deleted" not in listed(admin) and mode(node, "deleted") is None
     node.produce("deleted", 2)
     admin.run("undo", "topic", "deleted", "--yes")
     assert mode(node, "deleted") == "key_value" and node.wait_rows("deleted", 5)
@@ -195,7 +196,7 @@ def test_a_shorter_retention_of_rows_asks_first(node, tmp_path):
         assert final in admin.run(*setting, f"{key}={shorter}", code=1).stderr
         admin.run(*setting, f"{key}={shorter}", "--yes")
     for not_shorter in ["7d", "90d", "-1"]:
-        assert final not in admin.run(*setting, f"{key}={not_shorter}").stderr
+        assert final not in admin.run(*setting, f"{key}={not_shorter}", "--yes").stderr
 
 
 def test_seeing_needs_describe_and_deleting_needs_delete_and_alter_configs(node):
@@ -210,7 +211,7 @@ def test_seeing_needs_describe_and_deleting_needs_delete_and_alter_configs(node)
     for needed, operation in [("Delete", "delete"), ("AlterConfigs", "alter-configs")]:
         assert not node.console("clerk").get("table", topic="guarded")["may_delete"]
         assert node.console("clerk").change("table/delete", topic="guarded")[0] == 403
-        assert needed in clerk.run("table", "delete", "guarded", "--yes", code=77).stderr
+        assert operation in clerk.run("table", "delete", "guarded", "--yes", code=77).stderr
         assert node.audited("refused", "User:clerk", needed, "guarded", "/admin/table/delete")
         node.grant("clerk", operation, "--topic", "guarded")
     unplanned = {"topic": "guarded", "dry_run": False}
@@ -253,6 +254,25 @@ def test_setting_the_mode_needs_read(node):
     node.grant("builder", "read", "--topic", "built", "--topic", "built-new")
     assert {code(send("key_value")) for send in requests} == {KafkaError.NO_ERROR}
     assert mode(node, "built") == mode(node, "built-new") == "key_value"
+
+
+def test_under_acls_a_table_uses_only_its_topics_schemas(node):
+    fields = [{"name": "salary", "type": "long"}]
+    schema = Schema(json.dumps({"type": "record", "name": "Pay", "fields": fields}), "AVRO")
+    login = {"url": f"http://{node.registry_address}", "basic.auth.user.info": f"admin:{PASSWORD}"}
+    registry = SchemaRegistryClient(login)
+    value = b"\0" + registry.register_schema("com.example.Pay", schema).to_bytes(4) + b"\2"
+    node.create_table("curious", 0, tables.TYPED)
+    producer, folder = Producer(node.kafka("admin")), tables.Tables(node.data_dir)
+    producer.produce("curious", value)
+    assert producer.flush(SECONDS) == 0
+    [row] = folder.wait("curious", 1)
+    assert "salary" not in row and "register it as curious-value" in row["kafka_error"]
+
+    registry.register_schema("curious-value", schema)
+    producer.produce("curious", value)
+    assert producer.flush(SECONDS) == 0
+    assert [row["salary"] for row in folder.wait("curious", 2)] == [None, 1]
 
 
 def test_apply_does_not_take_the_read_that_its_table_needs(node, tmp_path):

@@ -312,6 +312,24 @@ def test_a_restored_cluster_takes_its_table_back_to_the_point(clusters, bucket):
     assert highest == int(bucket.get(f"{folder}/{tables.HINT}"))
 
 
+def test_a_purge_of_records_erases_a_table_that_a_restore_has_forgotten(clusters, bucket):
+    cluster = clusters.start(1)
+    topic = Topic(cluster, "clicks", 1, tiered(), bucket)
+    topic.send(20)
+    take_point(cluster)
+    topic.configure(tables.KEY_VALUE)
+    topic.wait_rows()
+    destroy(cluster)
+
+    topic.connect(clusters.restore(1)[0])
+    take_over(topic.cluster)
+    assert topic.chronik.json("table", "list") == [] and topic.tables.files("clicks")
+    topic.chronik.run("topic", "truncate", "clicks", "--before-offset", 10, "--yes")
+    topic.chronik.run("undo", "purge", "--topic", "clicks", "--yes", timeout=SECONDS)
+    assert topic.tables.files("clicks") == set()
+    assert len(topic.records()) == 10
+
+
 def test_after_a_recovery_the_table_follows_the_survivor(clusters, bucket):
     cluster = clusters.start(3)
     survivor = cluster.node(3)

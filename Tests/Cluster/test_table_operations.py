@@ -78,7 +78,9 @@ def test_a_link_names_the_sources_table_and_a_mirror_has_its_own(cluster_factory
         lines = (done.stdout + done.stderr).splitlines()
         return [line.split()[0] for line in lines if line.strip().startswith("table:")]
 
-    assert named("create", "move", "--from", source.bootstrap) == ["table:orders"]
+    creation = ("create", "move", "--from", source.bootstrap)
+    assert named(*creation, "--dry-run") == ["table:orders"]
+    assert "iceberg.mode=value_schema_latest: each cluster" in chronik.run("link", *creation).stdout
     chronik.run("link", "status", "move", "--wait", SECONDS)
     assert chronik.json("table", "list") == []
     assert named("promote", "move", "--dry-run") == ["table:orders"]

@@ -236,8 +236,9 @@ def test_a_table_stops_before_produces_do_when_the_disk_fills(cluster_factory, s
     [node] = cluster.nodes
     node.terminate()
     node.data_dir = small_disk(node.directory / "disk", "200M").path / "data"
-    topic = Topic(cluster.start(), "clicks")
-    topic.send(20)
+    topic = Topic(cluster.start(), "clicks", config=tables.KEY_VALUE | {"retention.ms": -1})
+    topic.send(10, timestamp=now() - 10 * DAY)
+    topic.send(10)
     topic.wait_rows()
     filler = node.data_dir.with_name("filler")
     # The reserve is a quarter of so small a disk.
@@ -247,10 +248,23 @@ def test_a_table_stops_before_produces_do_when_the_disk_fills(cluster_factory, s
     topic.send(20)
     assert len(topic.records()) == 40
     assert topic.tables.keys() == files
+    topic.configure({"iceberg.retention.ms": 5 * DAY})
+    eventually(lambda: tables.row_count(topic.tables.open("clicks")) == 10, "old rows are dropped")
 
     filler.unlink()
-    assert len(topic.assert_equal()) == 40
+    assert len(topic.wait_rows(30)) == 30
     topic.wait_no_warning("table_stalled")
+
+
+def test_a_table_measures_its_own_volume(cluster_factory, small_disk):  # noqa: F811
+    cluster = standalone(cluster_factory)
+    volume = small_disk(cluster.nodes[0].data_dir / "tables", "40M").path
+    (volume / "filler").write_bytes(bytes(35 * MIB))
+    topic = Topic(cluster, "clicks")
+    topic.send(20)
+    topic.wait_warning("table_stalled", "low on free space")
+    (volume / "filler").unlink()
+    assert len(topic.assert_equal()) == 20
 
 
 def refusal(topic, keys):

@@ -24,8 +24,8 @@ const badges = (/** @type {Api.Table} */ one) => [
     one.gap_count > 0 && badge(format.plural(one.gap_count, "gap"), "warning"),
 ];
 
-const problem = (/** @type {Api.Table} */ one) =>
-    one.problem !== null && notice("bad", ["The table waits: ", withCommands(one.problem)]);
+const stall = (/** @type {Api.Table} */ one) =>
+    one.stall_reason !== null && notice("bad", ["The table waits: ", withCommands(one.stall_reason)]);
 
 /** @type {import("../table.js").Column<Api.Table>[]} */
 const COLUMNS = [
@@ -73,7 +73,7 @@ export function tablePage(visit, topic) {
                 [h("a", { href: address("tables") }, "All tables"), known && badges(known.table)],
                 known?.may_delete && action("Delete…", openDelete)),
             show(details, (data) => [
-                problem(data.table), totals(data.table), source(data.table), gaps(data),
+                stall(data.table), totals(data.table), source(data.table), gaps(data),
                 card("Positions", listing.view(listing.slice(data.partitions),
                     data.partitions.length, (one) => one.partition, POSITION_COLUMNS, "")),
             ]),
@@ -116,5 +116,5 @@ const gaps = ({ gaps: listed, table: { gap_count: total } }) => total > 0 && car
 
 /** @param {Api.TableDetails} data */
 export const tableSection = ({ table: one }) => [
-    problem(one), table("Table", [one], (row) => row.topic, COLUMNS),
+    stall(one), table("Table", [one], (row) => row.topic, COLUMNS),
 ];

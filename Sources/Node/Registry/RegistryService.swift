@@ -28,7 +28,7 @@ package struct RegistryCaller: Sendable {
 
     /// The writer of a topic's table.
     ///
-    /// Under ACLs it does not read the schemas of other topics, whose field names the table would show.
+    /// Under ACLs it reads only the topic's own subjects, since the table shows a schema's field names.
     package init(tableOf topic: String) {
         self.init(
             identity: ClientIdentity(principal: .anonymous, host: "", listener: ""),
@@ -252,9 +252,8 @@ package actor RegistryService: LoopActor {
 
     private func access(of caller: RegistryCaller) -> RegistryAccess {
         if let topic = caller.tableOf, owner.metadata.authorizer.enforcesAcls {
-            let image = owner.metadata.image
             return RegistryAccess {
-                $0.operation == .describe && ($0.name == topic || image.topic($0.name) == nil)
+                $0.operation == .describe && $0.type == .topic && $0.name == topic
             }
         }
         guard !caller.holdsToken else { return RegistryAccess { $0.operation == .describe } }

@@ -15,7 +15,7 @@ package final class TableHold: RecordHold {
 
     package init(_ published: PublishedImage) { self.published = published }
 
-    /// While true, only records in the bucket are held, and no table in the data directory grows.
+    /// Of the segments' volume; while true, only records in the bucket are held.
     var isDiskShort: Bool {
         get { diskIsShort.load(ordering: .relaxed) }
         set { diskIsShort.store(newValue, ordering: .relaxed) }

@@ -8,12 +8,13 @@ import Synchronization
 /// The state of a table's writer at one moment.
 package struct WriterReading: Sendable, BinaryCodable {
     let topicID: KafkaUUID
-    /// How long the table has lacked records beyond `iceberg.target.lag.ms`; 0 if it is on time.
-    package let overdueMilliseconds: Int64
+    /// How long the table has lacked records beyond `iceberg.target.lag.ms`; 0 if it is on time, and
+    /// `nil` until the writer knows.
+    package let overdueMilliseconds: Int64?
     /// Why the table does not advance, or does so only in part; a passing failure is left out.
-    package let problem: String?
+    package let failure: String?
 
-    package static let layout = Layout(Self.init, \.topicID, \.overdueMilliseconds, \.problem)
+    package static let layout = Layout(Self.init, \.topicID, \.overdueMilliseconds, \.failure)
 }
 
 /// Shows the tables that this node writes in its health and its metrics.
@@ -40,7 +41,7 @@ final class TableMonitor: Sendable {
         func gauge(_ name: String, _ help: String, _ value: @escaping @Sendable (Entry) -> Int64?) {
             metrics.collected(name, help, kind: .gauge, labels: ["topic"]) { [weak self] in
                 (self?.current ?? []).sorted {
-                    $0.writer.overdueMilliseconds > $1.writer.overdueMilliseconds
+                    $0.writer.overdueMilliseconds ?? 0 > $1.writer.overdueMilliseconds ?? 0
                 }
                 .prefix(Self.maxSeries).map {
                     .init([$0.topic], value($0).map(Double.init) ?? .nan)
@@ -54,7 +55,7 @@ final class TableMonitor: Sendable {
             "chronik_table_overdue_seconds",
             "How long the table has lacked records beyond its target lag."
         ) {
-            $0.writer.overdueMilliseconds / 1_000
+            $0.writer.overdueMilliseconds.map { $0 / 1_000 }
         }
         gauge("chronik_table_rows", "Rows of the table.") { $0.progress?.totals.rows ?? 0 }
         gauge("chronik_table_error_rows", "Rows of the table that have a kafka_error.") {
@@ -73,7 +74,7 @@ final class TableMonitor: Sendable {
     private var warnings: [NodeCondition] {
         let all = current
         let stalled = all.compactMap { entry in
-            entry.writer.problem.map {
+            entry.writer.failure.map {
                 NodeCondition(
                     severity: .warning,
                     kind: "table_stalled",
@@ -155,17 +156,18 @@ extension TableWriter {
         let (now, lag) = (
             node.now, Int64.milliseconds(TableSettings(topic.configs).lagMilliseconds)
         )
-        var problem = status.problem.flatMap { now - $0.since >= Self.failureDelay ? $0.text : nil }
-        if problem == nil, now - status.checkedAt > lag + Self.roundTimeout {
-            problem = "its commit does not end; check the object store, and the other tables"
+        var failure = status.failure.flatMap { now - $0.since >= Self.failureDelay ? $0.text : nil }
+        if failure == nil, now - status.checkedAt > lag + Self.roundTimeout {
+            failure = "its commit does not end; check the object store, and the other tables"
         }
         let overdue = max(0, now - status.completeAt - lag) / .milliseconds(1)
         return TableMonitor.Entry(
             topic: topic.name,
             writer: WriterReading(
                 topicID: topicID,
-                overdueMilliseconds: overdue,
-                problem: (problem ?? sweeper.problem.map { "its old files are not deleted: \($0)" })
+                overdueMilliseconds: status.hasChecked || failure != nil || !topic.writesTable
+                    ? overdue : nil,
+                failure: (failure ?? sweeper.failure.map { "its old files are not deleted: \($0)" })
                     .map { String($0.prefix(1_000)) }
             ),
             unreadOffsets: status.unreadOffsets,

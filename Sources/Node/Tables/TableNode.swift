@@ -21,6 +21,8 @@ final class TableNode: @unchecked Sendable {
     let sweeps = Turns(1)
     let commits: Counter
     var isStopped = false
+    /// While true, no table in the data directory grows; the segments may have another volume.
+    var isDirectoryShort = false
 
     init(
         _ parts: TableService.Parts,

@@ -142,7 +142,13 @@ package final class TableService: @unchecked Sendable {
         Task(executorPreference: node.cluster.loop) { [self] in
             let disk = node.cluster.dataDisk
             let space = await DiskSpace.measure(in: disk, on: disk.coldReader)
+            let ofTables = await disk.coldReader.run {
+                [files = disk.files, root = disk.dataDirectory] in
+                let path = root + "/" + DirectoryLayout.tablesName
+                return (try? DiskSpace(at: files.exists(path) ? path : root, in: files)) ?? .unknown
+            }
             let isDiskFull = await node.cluster.status().isDiskFull
+            node.isDirectoryShort = ofTables.free < ofTables.reserve || isDiskFull
             let isShort = space.free < space.reserve || isDiskFull
             if exchange(&node.hold.isDiskShort, with: isShort) != isShort, isShort {
                 for shard in node.cluster.shards { await shard.requestEarlyRetention() }

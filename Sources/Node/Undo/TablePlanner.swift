@@ -39,6 +39,11 @@ struct TablePlanner {
                 "A cluster that is restored from an earlier recovery point then lacks the table's files."
             )
         }
+        if image.mayHaveForgottenTables, image.bucketClaim != nil {
+            plan.details.append(
+                "If a restore or a recovery has left the files of a later table, they are erased too."
+            )
+        }
         if act.kind != .topicDeletion { addRemainingRows(to: &plan, besides: erased) }
     }
 

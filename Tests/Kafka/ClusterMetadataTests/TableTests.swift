@@ -90,6 +90,17 @@ struct TableTests {
         expectEqual(table?.progress.revision, 2)
     }
 
+    @Test mutating func `a commit of many partitions is many small records`() {
+        create()
+        var progress = TableProgress(positions: [])
+        progress.revision = 1
+        for partition in 0..<Int32(1_050) { progress[partition].next = Offset(Int64(partition)) }
+        var draft = MetadataDraft(on: cluster.image, settings: .init(nodeID: 1))
+        try? TableManager.handle(.commit(folder: Self.folder, progress), isRetry: false, in: &draft)
+        expectEqual(draft.records.count, 11)
+        expectEqual(draft.image.tables[Self.folder]?.progress, progress)
+    }
+
     @Test mutating func `a table is hidden, brought back and erased with its topic`() {
         create()
         cluster.run(.deleteTopics([Self.id]))

@@ -7,6 +7,9 @@ import KafkaWire
 ///     hidden --its act is final--> erasing --confirmErasure--> erased --forget--> removed
 ///     live, hidden --its topic is removed--> erasing
 enum TableManager {
+    /// Snapshots limit the number of records in the metadata log, so frequent records must be small.
+    private static let positionsPerRecord = 100
+
     static func handle(
         _ command: TableCommand,
         isRetry: Bool,
@@ -27,6 +30,17 @@ enum TableManager {
         case .forget(let folder):
             guard case .erased = draft.image.tables[folder]?.state else { return }
             draft.add([.table(.remove(folder: folder))])
+        case .eraseForgotten(let folder, let id):
+            guard draft.image.tables[folder] == nil, let act = draft.image.undo[id] else { return }
+            let table = TopicTable(
+                folder: folder,
+                topicID: act.topicID,
+                topic: act.topic,
+                node: nil,
+                state: .erasing,
+                progress: TableProgress(positions: [])
+            )
+            draft.add([.table(.table(table))])
         }
     }
 
@@ -82,7 +96,12 @@ enum TableManager {
             throw .init(.invalidUpdateVersion, "another commit of the table came first")
         }
         (table.progress, table.topic) = (progress, topic.name)
-        draft.add([.table(.table(table))])
+        let (all, step) = (progress.positions, positionsPerRecord)
+        table.progress.positions = Array(all.prefix(step))
+        let rest = stride(from: step, to: all.count, by: step).map {
+            MetadataRecord.table(.positions(folder: folder, Array(all[$0...].prefix(step))))
+        }
+        draft.add([.table(.table(table))] + rest)
     }
 
     private static func delete(

@@ -94,6 +94,9 @@ package struct TableProgress: Sendable, Equatable, BinaryCodable {
     package var location = ""
     /// When ``location`` last changed, because the directory or the bucket had moved.
     package var movedAt: ClusterTime?
+    /// When versions beyond the head were last found: after a restore or a recovery, or because the
+    /// cluster is an old copy.
+    package var rolledBackAt: ClusterTime?
     /// By partition; one that is missing is at ``TablePosition/zero``.
     package var positions: [TablePosition]
     /// Oldest first.
@@ -118,6 +121,7 @@ package struct TableProgress: Sendable, Equatable, BinaryCodable {
         .then(\.earlierHeads)
         .then(\.location)
         .then(\.movedAt)
+        .then(\.rolledBackAt)
         .then(\.gaps)
         .then(\.omittedGaps)
         .then(\.totals)

@@ -46,6 +46,7 @@ package struct TableState: Sendable {
             byFolder[table.folder] = table
             if !table.keepsRows { ending.insert(table.folder) }
         case .remove(let folder): remove(folder)
+        case .positions(let folder, let more): byFolder[folder]?.progress.positions += more
         }
     }
 

@@ -71,10 +71,15 @@ package struct TopicTable: Sendable, Equatable, BinaryCodable {
 package enum TableRecord: Sendable, Equatable, BinaryCodable {
     case table(TopicTable)
     case remove(folder: String)
+    /// Appends to the positions of the `table` record before it, in the same batch.
+    case positions(folder: String, [TablePosition])
 
     package static let layout = Layout<Self>(cases: [
         Case(1, Self.table) { if case .table(let table) = $0 { table } else { nil } },
         Case(2, Self.remove) { if case .remove(let folder) = $0 { folder } else { nil } },
+        Case(3, Self.positions) {
+            if case .positions(let folder, let more) = $0 { (folder, more) } else { nil }
+        },
     ])
 }
 
@@ -90,6 +95,8 @@ package enum TableCommand: Sendable, Equatable, BinaryCodable {
     case confirmErasure(folder: String)
     /// Removes a table that is `erased`.
     case forget(folder: String)
+    /// Registers a folder as `erasing` for the purge of an act, unless a table has it.
+    case eraseForgotten(folder: String, act: Int64)
 
     package static let layout = Layout<Self>(cases: [
         Case(1, Self.create) {
@@ -103,5 +110,8 @@ package enum TableCommand: Sendable, Equatable, BinaryCodable {
             if case .confirmErasure(let folder) = $0 { folder } else { nil }
         },
         Case(5, Self.forget) { if case .forget(let folder) = $0 { folder } else { nil } },
+        Case(6, Self.eraseForgotten) {
+            if case .eraseForgotten(let folder, let act) = $0 { (folder, act) } else { nil }
+        },
     ])
 }

@@ -9,10 +9,10 @@ extension TableReport {
 
     private var state: String {
         guard topic.writesTable else { return "disabled" }
-        if writer?.problem != nil { return "stalled" }
+        if writer?.failure != nil { return "stalled" }
         guard table?.progress.head != nil else { return "starting" }
-        guard let writer else { return "unknown" }
-        return writer.overdueMilliseconds > 0 ? "overdue" : "on_time"
+        guard let overdue = writer?.overdueMilliseconds else { return "unknown" }
+        return overdue > 0 ? "overdue" : "on_time"
     }
 
     var summary: Members {
@@ -31,7 +31,9 @@ extension TableReport {
             ("gap_count", Int64(progress.gaps.count) &+ progress.omittedGaps),
         ]
         for (name, number) in numbers { members.append((name, .optional(number))) }
-        return members + [("writer", .node(writerNode)), ("problem", .optional(writer?.problem))]
+        return members + [
+            ("writer", .node(writerNode)), ("stall_reason", .optional(writer?.failure)),
+        ]
     }
 
     var details: Members {

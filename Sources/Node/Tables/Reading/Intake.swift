@@ -14,7 +14,7 @@ struct Intake {
 
     private(set) var positions: ReadPositions
     /// Why some records cannot be read now.
-    private(set) var problem: TableFailure?
+    private(set) var failure: TableFailure?
     /// Why the rows end before the records, and the partition at which the next commit should begin.
     private(set) var cut: (reason: RowWriter.Stop, resumeAt: Int32)?
     private(set) var readBytes = 0
@@ -147,7 +147,7 @@ struct Intake {
                 case let reason?: cut = cut ?? (reason, range.partition)
                 }
             } catch {
-                problem =
+                failure =
                     error as? TableFailure
                     ?? TableFailure(
                         "offset \(feed.next) of partition \(range.partition) is malformed: \(error)"
@@ -166,8 +166,8 @@ struct Intake {
     }
 
     private mutating func noteUnavailable(_ partition: Int32) {
-        problem =
-            problem
+        failure =
+            failure
             ?? TableFailure("partition \(partition) cannot be read; see the health of its replicas")
     }
 }

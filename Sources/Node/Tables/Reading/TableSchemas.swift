@@ -32,6 +32,11 @@ struct TableSchemas {
                 as: .init(tableOf: topic)
             )
             return .latest(.found(found.schema), messageName: messageName)
+        } catch  where error.kind == .forbidden {
+            throw TableFailure(
+                "under ACLs it cannot use the subject \(subject.quotedInput); register the schema as"
+                    + " \(RecordPart.value.subject(of: topic)), and name no subject in iceberg.mode"
+            )
         } catch {
             throw TableFailure("it needs the latest schema of \(subject.quotedInput): \(error)")
         }
@@ -59,7 +64,7 @@ struct TableSchemas {
                 throw TableFailure("the schema registry cannot be read: \(error)")
             }
             guard error.kind != .forbidden else {
-                return .missing(reason: "the schema is another topic's; register it as \(subject)")
+                return .missing(reason: "the schema is not the topic's; register it as \(subject)")
             }
             guard !registry.isMirrored || hasWaited(for: offset, in: partition, ends: ends) else {
                 throw TableFailure("a record names a schema that the link has not copied yet")

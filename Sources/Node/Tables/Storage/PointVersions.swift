@@ -12,6 +12,8 @@ final class PointVersions {
         let time: ClusterTime
         /// Of the tables that a restore brings back, by folder.
         var heads: [String: TableVersion] = [:]
+        /// The folders of the tables whose deletion was final.
+        var deleted: Set<String> = []
     }
 
     /// The tables of one sweep share a listing; an old one only keeps more files.
@@ -28,8 +30,9 @@ final class PointVersions {
         (self.bucket, self.cluster) = (bucket, cluster)
     }
 
-    /// The oldest version of the table that a point has; `nil` if none has one.
-    func oldest(of folder: String) async throws -> TableVersion? {
+    /// The table's version in each kept point that has one.
+    func heads(of folder: String) async throws -> [(version: TableVersion, pointTime: ClusterTime)]
+    {
         await turn.enter()
         defer { turn.leave() }
         let now = cluster.loop.clock.monotonic
@@ -37,14 +40,25 @@ final class PointVersions {
             try await refresh()
             listedAt = now
         }
-        // A cluster that was restored beside this one counts for as long as it takes points.
+        return points.filter { !isAbandoned($0.key, at: $0.value.time) }.sorted { $0.key < $1.key }
+            .compactMap { _, point in point.heads[folder].map { ($0, point.time) } }
+    }
+
+    /// Whether a kept point has a deleted table, or one that is being written may have it.
+    func mayHave(deleted folder: String) async throws -> Bool {
+        guard try await heads(of: folder).isEmpty else { return true }
+        // Points are written one after another, so none has the table after one that knows of its end.
+        return !points.contains { !isOfSuccessor($0.key) && $0.value.deleted.contains(folder) }
+    }
+
+    /// A cluster that was restored beside this one counts for as long as it takes points.
+    private func isAbandoned(_ id: RecoveryPointID, at time: ClusterTime) -> Bool {
         let timeout = bucket.ownership.inactivityTimeout / .milliseconds(1)
-        let (own, recent) = (
-            bucket.claim?.incarnation ?? .max, cluster.localNode.clusterClock.now - timeout
-        )
-        return points.filter { $0.key.incarnation <= own || $0.value.time >= recent }
-            .sorted { $0.key < $1.key }.compactMap { $0.value.heads[folder] }
-            .min { $0.number < $1.number }
+        return isOfSuccessor(id) && time < cluster.localNode.clusterClock.now - timeout
+    }
+
+    private func isOfSuccessor(_ id: RecoveryPointID) -> Bool {
+        id.incarnation > bucket.claim?.incarnation ?? .max
     }
 
     private func refresh() async throws {
@@ -53,15 +67,18 @@ final class PointVersions {
         for id in ids where points[id] == nil {
             do {
                 let root = try await RecoveryPoint.read(id, from: bucket.reader)
+                guard !isAbandoned(id, at: root.time) else { continue }
                 let image = try await root.readMetadata(from: bucket.reader).image
                 var point = Point(time: root.time)
                 for table in image.tables.all {
                     point.heads[table.folder] = image.publishedHead(of: table)
+                    if !table.keepsRows { point.deleted.insert(table.folder) }
                 }
                 points[id] = point
             } catch {
-                // The point has just expired.
-                guard error.reason == .notFound else { throw error }
+                // A missing point has just expired. Another cluster's damaged one may never do so.
+                guard error.reason == .notFound || error.reason == .damaged && isOfSuccessor(id)
+                else { throw error }
             }
         }
     }

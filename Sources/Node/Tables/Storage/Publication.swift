@@ -3,6 +3,8 @@ import ClusterMetadata
 import ControlPlane
 import Iceberg
 import KafkaWire
+import NodeCore
+import Partitions
 import Platform
 
 /// Keeps `metadata/` at a table's committed version, for readers that have no catalog.
@@ -20,21 +22,25 @@ struct Publication {
     /// Completes what an earlier writer has left undone, and writes nothing if that is nothing.
     ///
     /// It removes the versions that a restore or a recovery has taken back, and all of a deleted table.
-    /// - Returns: The version that is published now, and whether later ones were removed.
-    func repair(
-        table name: String,
-        by metadata: MetadataService
-    ) async throws -> (head: TableVersion?, hadLaterVersions: Bool) {
+    /// - Returns: The version that is published now.
+    func repair(table name: String, in cluster: ClusterState) async throws -> TableVersion? {
         var keys: [String] = []
         try await folder.list(PublishedMetadata.folder) { keys += $0 }
         // A version is published after its commit, so this image has all that the listing has.
-        let image = try await metadata.linearizableImage()
+        let image = try await cluster.metadata.linearizableImage()
         let head = image.tables[name].flatMap(image.publishedHead(of:))
         let later = keys.filter { PublishedMetadata.version(ofKey: $0) ?? 0 > head?.number ?? 0 }
+        if !later.isEmpty, let table = image.tables[name], image.isVisible(table) {
+            // The later versions are the only evidence of the rollback.
+            try await folder.confirmDeletion()
+            var progress = table.progress
+            progress.rolledBackAt = cluster.localNode.clusterClock.now
+            _ = try await cluster.commit(progress, to: name)
+        }
         guard let head else {
             try await folder.delete(keys.filter { $0 == PublishedMetadata.hintKey })
             try await folder.delete(later)
-            return (nil, !later.isEmpty)
+            return nil
         }
         let json = try await folder.read(head.file)
         let key = PublishedMetadata.key(ofVersion: head.number)
@@ -44,13 +50,17 @@ struct Publication {
             try await publish(json, as: head.number)
         }
         try await folder.delete(later)
-        return (head, !later.isEmpty)
+        return head
     }
 }
 
 extension MetadataImage {
     /// `nil` if readers must not find the table, because it or its topic is deleted.
     package func publishedHead(of table: TopicTable) -> TableVersion? {
-        table.state == .live && topic(table.topicID) != nil ? table.progress.head : nil
+        isVisible(table) ? table.progress.head : nil
+    }
+
+    fileprivate func isVisible(_ table: TopicTable) -> Bool {
+        table.state == .live && topic(table.topicID) != nil
     }
 }

@@ -67,15 +67,16 @@ package final class TableEraser: NodeCallHandler, @unchecked Sendable {
 
     /// What the purge of an act still waits for; ask the metadata's leader.
     package func awaited(by act: UndoAct) async -> [String] {
-        let erasing = cluster.image.tables.erasing(for: act).map { table in
-            let obstacle = attempts[table.folder]?.obstacle.map { ": \($0)" } ?? ""
-            return "the table \(table.folder) is not erased yet\(obstacle)"
-        }
         do {
-            if erasing.isEmpty { try await eraseUnknownTables(for: act) }
-            return erasing
+            if cluster.image.tables.erasing(for: act).isEmpty {
+                try await registerForgottenTables(for: act)
+            }
         } catch {
             return ["the bucket's tables are not erased yet: \(error)"]
+        }
+        return cluster.image.tables.erasing(for: act).map { table in
+            let obstacle = attempts[table.folder]?.obstacle.map { ": \($0)" } ?? ""
+            return "the table \(table.folder) is not erased yet\(obstacle)"
         }
     }
 
@@ -105,13 +106,10 @@ package final class TableEraser: NodeCallHandler, @unchecked Sendable {
         if table.node.map(cluster.nodeIDs.contains) ?? true {
             let folder = try await stores.folder(of: table)
             if table.node == nil, table.state == .erasing, !isPurged(table),
-                try await points?.oldest(of: table.folder) != nil
+                try await points?.mayHave(deleted: table.folder) == true
             {
-                _ = try await Publication(folder: folder).repair(
-                    table: table.folder,
-                    by: cluster.metadata
-                )
-                throw TableFailure("a kept recovery point has it")
+                _ = try await Publication(folder: folder).repair(table: table.folder, in: cluster)
+                throw TableFailure("a recovery point may have it")
             }
             let writer = await firstWriter(of: table)
             try await deleteAll(in: folder)
@@ -129,10 +127,7 @@ package final class TableEraser: NodeCallHandler, @unchecked Sendable {
         CoverageMark.tableErased.hit()
     }
 
-    private func deleteAll(
-        in folder: TableFolder,
-        where isDue: (String) -> Bool = { _ in true }
-    ) async throws {
+    private func deleteAll(in folder: TableFolder) async throws {
         #if CHRONIK_PLANT
         if PlantedMistake.inForce == .tableKeepsPurgedRows { return }
         #endif
@@ -141,17 +136,17 @@ package final class TableEraser: NodeCallHandler, @unchecked Sendable {
         while hasFound {
             hasFound = false
             try await folder.list { keys in
-                let due = keys.filter(isDue)
-                if !due.isEmpty { hasFound = true }
-                try await folder.delete(due)
+                if !keys.isEmpty { hasFound = true }
+                try await folder.delete(keys)
             }
         }
     }
 
     /// A restore or a recovery forgets the tables that were created last, but their files remain.
-    private func eraseUnknownTables(for act: UndoAct) async throws {
-        guard act.kind == .topicDeletion, stores.bucket != nil, cluster.image.mayHaveForgottenTables
-        else { return }
+    ///
+    /// Once registered, they are erased like any other, and no new table takes their folders.
+    private func registerForgottenTables(for act: UndoAct) async throws {
+        guard stores.bucket != nil, cluster.image.mayHaveForgottenTables else { return }
         let prefix = TopicTable.folderPrefix(ofTopic: act.topic)
         let own = TopicTable.firstFolder(ofTopic: act.topic, id: act.topicID)
         var names: Set<String> = []
@@ -169,13 +164,9 @@ package final class TableEraser: NodeCallHandler, @unchecked Sendable {
                 names.insert(prefix + parts.joined(separator: "-"))
             }
         }
-        guard !names.isEmpty else { return }
-        // A table is registered before its first file is written, so this image has all that are listed.
-        let image = try await cluster.metadata.linearizableImage()
-        let coming = image.storedTopics.map { TopicTable.firstFolder(ofTopic: $0.name, id: $0.id) }
-        for name in names.sorted()
-        where image.tables[name] == nil && !coming.contains(where: name.hasPrefix) {
-            try await deleteAll(in: try await stores.folder(name + "/", on: nil))
+        for name in names.sorted() where cluster.image.tables[name] == nil {
+            let command = TableCommand.eraseForgotten(folder: name, act: act.id)
+            try await cluster.metadata.write(MetadataCommand(.table(command))).requireDone()
         }
     }
 

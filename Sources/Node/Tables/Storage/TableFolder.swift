@@ -29,15 +29,6 @@ struct TableFolder: Sendable {
         }
     }
 
-    /// False just after a restart, when the cluster may be a copy of one that still uses the bucket.
-    var mayDelete: Bool {
-        if case .bucket(let bucket) = store {
-            bucket.ownership.deletionScope != .nothing
-        } else {
-            true
-        }
-    }
-
     /// `nil` if there is no such object; the bytes are not checked.
     func read(_ key: String, limit: Int) async throws(ObjectStoreError) -> ByteSlice? {
         do {
@@ -86,18 +77,23 @@ struct TableFolder: Sendable {
 
     func delete(_ keys: [String]) async throws {
         guard !keys.isEmpty else { return }
+        try await confirmDeletion()
         let failures: [ObjectStoreError]
         switch store {
-        case .bucket(let bucket):
-            _ = try await standing(in: bucket)
-            guard mayDelete else {
-                throw TableFailure("a node deletes no objects just after a restart")
-            }
-            failures = try await bucket.delete(keys.map { prefix + $0 })
+        case .bucket(let bucket): failures = try await bucket.delete(keys.map { prefix + $0 })
         case .directory(let directory):
             failures = try await directory.delete(keys.map { prefix + $0 })
         }
         if let first = failures.first { throw first }
+    }
+
+    /// Throws just after a restart, when the cluster may be a copy of one that still uses the bucket.
+    func confirmDeletion() async throws {
+        guard case .bucket(let bucket) = store else { return }
+        _ = try await standing(in: bucket)
+        guard bucket.ownership.deletionScope != .nothing else {
+            throw TableFailure("a node deletes no objects just after a restart")
+        }
     }
 
     /// The cluster that a restored one comes from may still be writing these tables.

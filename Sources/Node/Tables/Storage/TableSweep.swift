@@ -14,6 +14,19 @@ struct TableSweep {
     let table: TopicTable
     let node: TableNode
 
+    /// After a rollback, the operator may return to the later state, or restore a point that has it.
+    ///
+    /// That state may need any file, also one that this table has merged since.
+    func isPostponed() async throws -> Bool {
+        guard let time = table.progress.rolledBackAt else { return false }
+        let grace = node.options.rollbackGraceMilliseconds
+        guard node.clock.mayExpire(after: grace), node.clock.now - time >= grace else {
+            return true
+        }
+        return try await node.points?.heads(of: table.folder).contains { $0.pointTime < time }
+            == true
+    }
+
     /// The oldest version that must stay readable; `nil` while that is every version.
     func base() async throws -> TableVersion? {
         let grace = node.options.upkeep.graceMilliseconds
@@ -25,7 +38,8 @@ struct TableSweep {
         if PlantedMistake.inForce == .tableIgnoresPoints { return forReaders }
         #endif
         // A point that is being written is no older than the kept ones, but without one it may be any.
-        guard let forPoints = try await points.oldest(of: table.folder) else { return nil }
+        let heads = try await points.heads(of: table.folder).map(\.version)
+        guard let forPoints = heads.min(by: { $0.number < $1.number }) else { return nil }
         return forPoints.number < forReaders.number ? forPoints : forReaders
     }
 
@@ -66,14 +80,14 @@ struct TableSweep {
         let head = try await reader.metadata(of: version)
         guard let base else { return Garbage(head: head, base: nil) }
         do {
-            let metadata = base == version ? head : try await reader.metadata(of: base)
+            let metadata = base == version ? head : try await reader.publishedMetadata(of: base)
             var garbage = Garbage(head: head, base: metadata)
             for entry in try await reader.manifests(of: metadata.snapshots[0]) {
                 garbage.keep([entry.file] + (try await reader.manifest(entry).files.map(\.file)))
             }
             return garbage
-        } catch let damage as DamagedTable where damage.isMissing && base != version {
-            // A point from before a restore may have a version that this table never had.
+        } catch is DamagedTable where base != version {
+            // A point from before a rollback may have a version that this table does not descend from.
             return Garbage(head: head, base: nil)
         }
     }

@@ -89,7 +89,7 @@ struct OpenTable {
             files: totals.files,
             bytes: totals.bytes
         )
-        progress = try await node.commit(next, to: name)
+        progress = try await node.cluster.commit(next, to: name)
         (contents, cached) = (version.contents, version.manifests)
         node.commits.increment()
         CoverageMark.tableCommitted.hit()
@@ -97,12 +97,12 @@ struct OpenTable {
     }
 }
 
-extension TableNode {
+extension ClusterState {
     /// Commits the progress with the next revision, and returns it.
     func commit(_ progress: TableProgress, to folder: String) async throws -> TableProgress {
         var next = progress
         next.revision += 1
-        let result = try await cluster.metadata.write(
+        let result = try await metadata.write(
             MetadataCommand(.table(.commit(folder: folder, next)))
         )
         if case .refused = result { CoverageMark.tableCommitRefused.hit() }

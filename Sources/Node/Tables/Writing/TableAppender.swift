@@ -1,4 +1,5 @@
 import ClusterMetadata
+import ControlPlane
 import Iceberg
 import KafkaProtocol
 import NodeCore
@@ -11,7 +12,7 @@ struct TableAppender {
         /// Whether the commit had to end before the records did.
         var isCut = false
         /// Why some records cannot be read now.
-        var problem: TableFailure?
+        var failure: TableFailure?
         var unreadOffsets: Int64
     }
 
@@ -72,7 +73,7 @@ struct TableAppender {
             }
         }
         if open == nil, intake.positions.progress != table.progress {
-            _ = try await node.commit(intake.positions.progress, to: table.folder)
+            _ = try await node.cluster.commit(intake.positions.progress, to: table.folder)
         }
         let isWide = open?.contents.metadata.columns.lastColumnID ?? 0 > Self.narrowColumns
         let isSmall =
@@ -81,7 +82,7 @@ struct TableAppender {
         (size, firstPartition) = (isSmall ? .small : .large, intake.cut?.resumeAt ?? 0)
         return Result(
             isCut: intake.cut != nil,
-            problem: intake.problem,
+            failure: intake.failure,
             unreadOffsets: intake.unreadCount
         )
     }

@@ -14,7 +14,7 @@ final class TableSweeper: @unchecked Sendable {
     }
 
     /// Why the last sweep failed.
-    private(set) var problem: String?
+    private(set) var failure: String?
     private let node: TableNode
     private var state: State
     /// The versions that the last complete sweep has kept.
@@ -23,11 +23,6 @@ final class TableSweeper: @unchecked Sendable {
     init(on node: TableNode) {
         self.node = node
         state = .waiting(until: node.now + node.options.sweepInterval)
-    }
-
-    /// Makes the next sweep due now.
-    func hurry() {
-        if case .waiting = state { (state, swept) = (.waiting(until: .min), nil) }
     }
 
     /// Begins a sweep if one is due; returns true once after each search of the folder.
@@ -56,13 +51,14 @@ final class TableSweeper: @unchecked Sendable {
         let (head, sweep) = (table.progress.head, TableSweep(table: table, node: node))
         guard swept.map({ $0.head != head || $0.base != head }) ?? true else { return false }
         do {
+            guard try await !sweep.isPostponed() else { return false }
             let base = try await sweep.base()
             guard swept.map({ $0 != (head, base) }) ?? true else { return false }
             if try await sweep.run(keeping: base) { swept = (head, base) }
-            problem = nil
+            failure = nil
             return true
         } catch {
-            problem = "\(error)"
+            failure = "\(error)"
             return false
         }
     }

@@ -38,17 +38,23 @@ final class TableWriter: @unchecked Sendable {
         appender = TableAppender(on: node)
         sweeper = TableSweeper(on: node)
         status = WriterStatus(at: began)
+        let head = node.image.tables.live(of: topicID)?.progress.head
+        let age = head.map { min(max(0, node.clock.now - $0.time), 1 << 40) } ?? 0
+        status.completeAt = began - .milliseconds(age)
     }
 
     /// Begins a round or a sweep if one is due.
     func check(_ topic: MetadataImage.Topic, in image: MetadataImage) {
         node.cluster.loop.preconditionInEventLoop()
         let live = image.tables.live(of: topicID)
-        if let live, sweeper.check(live) { published[live.folder] = nil }
+        // A sweep must know of a rollback, which the check of the published version finds.
+        if let live, published[live.folder] != nil, sweeper.check(live) {
+            published[live.folder] = nil
+        }
         let isWriting = !topic.isKept && topic.writesTable
         let isDue =
             isWriting && (live == nil || merges != nil || isAppendDue(TableSettings(topic.configs)))
-            || !unpublished(in: image).isEmpty || status.problem != nil && failures > 0
+            || !unpublished(in: image).isEmpty || status.failure != nil && failures > 0
         if !isWriting, !isDue, !isRunning { status = WriterStatus(at: node.now) }
         guard isDue, !isRunning, node.now >= retryAt else { return }
         isRunning = true
@@ -79,18 +85,18 @@ final class TableWriter: @unchecked Sendable {
         let size = merges == .large ? .large : appender.size
         await node.memory.turns(of: size).enter()
         defer { node.memory.turns(of: size).leave() }
-        var problem: String?
+        var failure: String?
         do {
-            problem = try await advance(within: node.memory.bytes(of: size))?.description
+            failure = try await advance(within: node.memory.bytes(of: size))?.description
         } catch {
-            problem = (error as? MetadataError)?.message ?? "\(error)"
-            failures += 1
+            failure = (error as? MetadataError)?.message ?? "\(error)"
+            (failures, status.unreadOffsets) = (failures + 1, nil)
             retryAt = node.now + min(.milliseconds(100) << min(failures, 10), Self.longestBackoff)
-            status.note(problem, at: node.now)
+            status.note(failure, at: node.now)
             return false
         }
         failures = 0
-        status.note(problem, at: node.now)
+        status.note(failure, at: node.now)
         let isWriting = node.image.topic(topicID)?.writesTable == true
         return isWriting
             && (merges == .large || lastAppend == nil && node.image.tables.live(of: topicID) != nil)
@@ -106,14 +112,14 @@ final class TableWriter: @unchecked Sendable {
         for table in unpublished(in: node.image) {
             try await node.eraser.unlessErasing(table.folder) { try await publish(table) }
         }
-        var problem: TableFailure?
+        var failure: TableFailure?
         guard let topic = node.image.topic(topicID), topic.writesTable,
             let table = node.image.tables.live(of: topicID)
         else { return nil }
         try await node.eraser.unlessErasing(table.folder) {
-            problem = try await write(topic, to: table, within: memoryBytes)
+            failure = try await write(topic, to: table, within: memoryBytes)
         }
-        return problem
+        return failure
     }
 
     private func create(_ topic: MetadataImage.Topic) async throws {
@@ -149,9 +155,10 @@ final class TableWriter: @unchecked Sendable {
 
     private func publish(_ table: TopicTable) async throws {
         let folder = try await node.stores.folder(of: table)
-        let (head, hadLaterVersions) = try await Publication(folder: folder)
-            .repair(table: table.folder, by: node.cluster.metadata)
-        if hadLaterVersions { sweeper.hurry() }
+        let head = try await Publication(folder: folder).repair(
+            table: table.folder,
+            in: node.cluster
+        )
         if let head, let current = node.image.tables[table.folder], current.progress.head == head,
             current.progress.location != folder.location
         {
@@ -169,16 +176,18 @@ final class TableWriter: @unchecked Sendable {
         within memoryBytes: Int
     ) async throws -> TableFailure? {
         try requireFewPartitions(topic)
-        guard table.node == nil || !node.hold.isDiskShort else {
-            throw TableFailure(
-                "the data directory's disk is low on free space, which produces need"
-            )
-        }
         let (settings, start) = (TableSettings(topic.configs), node.now)
         let folder = try await node.stores.folder(of: table)
         var open: OpenTable?
-        var problem: TableFailure?
-        if isAppendDue(settings) || failures > 0 {
+        var failure: TableFailure?
+        // Retention still runs then, since it frees space.
+        let mayGrow = table.node == nil || !node.isDirectoryShort
+        if !mayGrow {
+            failure = TableFailure(
+                "the data directory's disk is low on free space, which produces need"
+            )
+            (lastAppend, merges, status.unreadOffsets) = ((start, 0), nil, nil)
+        } else if isAppendDue(settings) || failures > 0 {
             let result = try await appender.append(
                 topic,
                 to: table,
@@ -187,19 +196,19 @@ final class TableWriter: @unchecked Sendable {
                 open: &open
             )
             lastAppend = result.isCut ? nil : (start, node.now - start)
-            status.unreadOffsets = result.problem == nil ? result.unreadOffsets : nil
-            if !result.isCut, result.problem == nil { status.completeAt = start }
+            status.unreadOffsets = result.failure == nil ? result.unreadOffsets : nil
+            if !result.isCut, result.failure == nil { status.completeAt = start }
             if let open { (published[table.folder], merges) = (open.progress.head, .small) }
-            problem = result.problem
+            failure = result.failure
             // A partition's leader may be back long before the next commit is due.
-            if open == nil, let problem { throw problem }
+            if open == nil, let failure { throw failure }
         }
         let retention = settings.retentionMilliseconds.flatMap {
             isExpiryDue(retaining: $0) ? $0 : nil
         }
         guard merges != nil || retention != nil, let current = node.image.tables[table.folder]
         else {
-            return problem
+            return failure
         }
         var opened =
             if let open { open } else { try await OpenTable(current, in: folder, on: node) }
@@ -209,14 +218,14 @@ final class TableWriter: @unchecked Sendable {
             lastExpiry = start
         }
         var outcome = TableUpkeep.Outcome.committed
-        while outcome == .committed {
+        while mayGrow, outcome == .committed {
             outcome = try await upkeep.merge(&opened, within: memoryBytes)
         }
         merges = outcome == .needsLargeTurn ? .large : nil
         if opened.progress.head != current.progress.head {
             published[table.folder] = opened.progress.head
         }
-        return problem
+        return failure
     }
 
     private func isExpiryDue(retaining milliseconds: Int64) -> Bool {
@@ -230,19 +239,21 @@ final class TableWriter: @unchecked Sendable {
 
 /// What only a table's writer knows of it.
 struct WriterStatus: Sendable {
-    /// The table has all records from before this time; at first, when the writer began.
+    /// The table has all records from before this time; at first, that of the last commit.
     var completeAt: MonotonicTime
     /// At the last commit; `nil` if a partition could not be read.
     var unreadOffsets: Int64?
-    /// The end of the last round.
+    /// The end of the last round; at first, when the writer began.
     private(set) var checkedAt: MonotonicTime
-    private(set) var problem: (text: String, since: MonotonicTime)?
+    /// Before the first round has ended, it is not known whether the table lacks records.
+    private(set) var hasChecked = false
+    private(set) var failure: (text: String, since: MonotonicTime)?
 
     init(at now: MonotonicTime) { (completeAt, checkedAt) = (now, now) }
 
     fileprivate mutating func note(_ text: String?, at now: MonotonicTime) {
-        problem = text.map { ($0, problem?.since ?? now) }
-        checkedAt = now
+        failure = text.map { ($0, failure?.since ?? now) }
+        (checkedAt, hasChecked) = (now, true)
     }
 }
 

@@ -39,7 +39,7 @@ enum TableCommands {
             number("error_rows"), number("files"), ("size", .size(table["bytes"]?.integerValue)),
             number("lag"), ("overdue", overdue ?? Cell.none), number("gap_count"),
             ("last_commit", .time(milliseconds: table["committed_ms"]?.integerValue)),
-            number("version"), number("writer"), text("location"), text("problem"),
+            number("version"), number("writer"), text("location"), text("stall_reason"),
         ]
     }
 }
@@ -75,8 +75,8 @@ enum TableList: Command {
         let rows = tables.map { shown($0.json).map(\.value) }
         output.print(Table(shown(.null).map(\.name), rows: rows))
         for table in tables {
-            guard let problem = table.json["problem"]?.stringValue else { continue }
-            output.warn("the table of \(try table.text("topic")) waits: \(problem)")
+            guard let failure = table.json["stall_reason"]?.stringValue else { continue }
+            output.warn("the table of \(try table.text("topic")) waits: \(failure)")
         }
     }
 }

@@ -32,6 +32,7 @@ struct TableWriterTests {
     ) throws -> TieredCluster {
         let cluster = try TieredCluster(count) {
             $0.tables.upkeep.graceMilliseconds = 60_000
+            $0.tables.rollbackGraceMilliseconds = 300_000
             $0.tables.sweepInterval = .seconds(10)
             $0.objectStorage?.recoveryIntervalMilliseconds = 30_000
             $0.objectStorage?.keptRecoveryPoints = 2
@@ -151,6 +152,42 @@ struct TableWriterTests {
         cluster.store.objects[key] = bytes
         try cluster.wait("the table is forgotten", seconds: 200) { cluster.table == nil }
         expectEqual(cluster.store.objects.keys.filter { $0.hasPrefix("tables/") }, [])
+    }
+
+    @Test func `a new writer counts the delay from the last commit`() throws {
+        let cluster = try makeCluster(3)
+        cluster.store.condition = .down
+        try cluster.produce(1)
+        cluster.run(seconds: 100)
+        cluster[try cluster.leader()].kill()
+        cluster.run(seconds: 20)
+        let series = cluster.nodes.up.flatMap {
+            $0.node?.metrics.prometheusText().split(separator: "\n") ?? []
+        }
+        func values(_ name: String) -> [Double] {
+            series.filter { $0.hasPrefix(name + "{") }.compactMap {
+                $0.split(separator: " ").last.flatMap { Double($0) }
+            }
+        }
+        #expect(try unwrap(values("chronik_table_overdue_seconds").first) > 100)
+        #expect(try unwrap(values("chronik_table_lag").first).isNaN)
+    }
+
+    @Test func `after a rollback all files stay for a while`() throws {
+        let cluster = try makeCluster()
+        try cluster.produce(1)
+        try cluster.wait("the row") { cluster.table?.progress.totals.rows == 1 }
+        let folder = "tables/\(try unwrap(cluster.table).folder)/"
+        cluster[1].kill()
+        // What the original of an old copy has written since.
+        let later = folder + TableFile(version: 9, attempt: 7, checksum: 1).key
+        let published = folder + PublishedMetadata.key(ofVersion: 9)
+        for key in [later, published] { cluster.store.objects[key] = ByteSlice("later") }
+        try cluster.start([cluster[1]])
+        cluster.run(seconds: 250)
+        #expect(cluster.store.objects[published] == nil)
+        #expect(cluster.store.objects[later] != nil)
+        try cluster.wait("the sweep", seconds: 300) { cluster.store.objects[later] == nil }
     }
 
     @Test func `a damaged file stops the table, and is not overwritten`() throws {

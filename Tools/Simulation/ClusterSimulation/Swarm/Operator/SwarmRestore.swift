@@ -28,7 +28,7 @@ struct SwarmRestore {
         }
         // A point's tables are older than its logs, which may have deleted records meanwhile.
         site.tables?.endHolds()
-        await site.tables?.watch.beginRestore(from: point)
+        await site.tables?.watch.beginRestore()
         site.world.forgetElections()
         site.balancer?.forgetMoves()
         for node in site.world.nodes {

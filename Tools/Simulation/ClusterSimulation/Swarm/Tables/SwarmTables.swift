@@ -45,6 +45,7 @@ final class SwarmTables: @unchecked Sendable {
         var options = TableOptions()
         // The grace time must outlast a delayed write.
         options.upkeep.graceMilliseconds = 5_000
+        options.rollbackGraceMilliseconds = 6_000
         options.upkeep.snapshots = [1, 3, 10][generator.below(3)]
         options.upkeep.mergeBytes = [24 << 10, 64 << 20][generator.below(2)]
         options.sweepInterval = .milliseconds([500, 2_000][generator.below(2)])

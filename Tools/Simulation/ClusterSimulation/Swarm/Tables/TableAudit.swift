@@ -126,7 +126,9 @@ struct TableAudit {
                     || hadAll && $0.state == .lost && !$0.isTransactional && $0.offset >= 0)
         }
         let position = table.progress[partition.partition]
-        for entry in missing.sorted(by: { $0.id < $1.id }) {
+        // A mirror never gets what its source has removed first.
+        for entry in missing.sorted(by: { $0.id < $1.id })
+        where site.isPrimary || !SwarmLedger.mayHaveExpired(entry, at: site.now) {
             guard
                 entry.offset < position.first.rawValue
                     || entry.offset < position.compactedEnd.rawValue && entry.mayBeCompacted

@@ -36,7 +36,6 @@ final class TableWatch: @unchecked Sendable {
     /// Of all committed metadata files, also those from before a restore.
     private var checksums: Set<UInt32> = []
     private var pointTables: [RecoveryPointID: [TopicTable]] = [:]
-    private var restoredPoint: RecoveryPointID?
 
     init(of site: SwarmSite) { (self.site, files) = (site, TableFiles(of: site)) }
 
@@ -123,15 +122,13 @@ final class TableWatch: @unchecked Sendable {
 
     // MARK: Recovery points
 
-    /// The newest and its predecessors, except those that a restore has taken back.
+    /// The newest and its predecessors, also those that a restore has passed over.
     private var keptPoints: [RecoveryPointID] {
         guard let objects = site.store?.objects,
             let newest = objects.keys.compactMap(RecoveryPointID.init(key:)).max(),
             let root = try? objects[newest.key].map(RecoveryPoint.init(decoding:))
         else { return [] }
-        return (root.predecessors + [newest]).filter { id in
-            restoredPoint.map { id <= $0 || id.incarnation > $0.incarnation } ?? true
-        }
+        return root.predecessors + [newest]
     }
 
     private func readPoints() async {
@@ -177,11 +174,9 @@ final class TableWatch: @unchecked Sendable {
     private var hasTakenOver: Bool { site.store?.objects[Bucket.ownerKey(2)] != nil }
 
     /// Call it once the cluster is destroyed.
-    func beginRestore(from point: String) async {
+    func beginRestore() async {
         sample()
         await site.client.loop.sleep(nanoseconds: StoreFaults.longestDelay)
-        restoredPoint = site.store?.objects.keys.compactMap(RecoveryPointID.init(key:))
-            .first { $0.description == point }
         (state, tables, versions) = (.restoring(objects), [:], [:])
     }
 
