@@ -32,7 +32,15 @@ package final class TableHold: RecordHold {
         guard image.storedTopic(partition.topicID)?.writesTable == true,
             !isDiskShort || partition.log.remote.isTiered && !partition.isCompacted
         else { return .max }
-        return image.tables.live(of: partition.topicID)?.progress[partition.id.partition].next ?? 0
+        guard let progress = image.tables.live(of: partition.topicID)?.progress else { return 0 }
+        let (index, start) = (partition.id.partition, partition.log.logStartOffset)
+        // An undo may have brought records back. The writer sees only the leader's start, so a
+        // follower with an earlier one would wait for ever.
+        guard partition.leaderEpoch != nil else { return progress[index].next }
+        if start < progress[index].first { return start }
+        let returned = progress.gaps.lazy
+            .filter { $0.partition == index && $0.cause == .deleted && $0.end > start }
+        return min(progress[index].next, returned.map { max($0.start, start) }.min() ?? .max)
     }
 
     package func lacksNeededRecords(_ partition: Partition) -> Bool {

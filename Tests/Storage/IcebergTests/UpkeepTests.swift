@@ -66,7 +66,7 @@ struct UpkeepTests {
         var table = StoredTable()
         table.rules.snapshots = 2
         for commit: Int64 in 0..<170 {
-            try table.append((0..<16).map { today - (16 * commit + $0) * day })
+            try table.append((0..<16).map { today - (16 * commit + $0) * day }, days: 17)
             try table.keepUp()
         }
         let manifests = try table.contents().manifests

@@ -112,7 +112,7 @@ struct TableWriterTests {
         expectEqual(cluster.warnings, [])
     }
 
-    @Test func `an undo fills a gap that ends within a batch`() throws {
+    @Test func `an undo fills a gap that ends within a batch, before retention takes it`() throws {
         let cluster = try makeCluster(1, ["iceberg.target.lag.ms": "60000"])
         try cluster.produceToAll(1, records: 10)
         try cluster.nodes.truncate(Self.topic, before: 4)

@@ -83,9 +83,12 @@ final class SwarmBalancer: @unchecked Sendable {
     /// Call it many times a second.
     func check() {
         knownFull = knownFull.filter(full.contains)
-        for machine in site.world.nodes where machine.isUp {
-            let id = NodeID(machine.id)
-            if machine.node?.failedDisks.contains(id) == true { noteOutage(of: id) }
+        // A node may report its disk and be killed between two checks; the others still know of it.
+        for id in site.world.nodes.map({ NodeID($0.id) })
+        where site.world.nodes.contains(where: {
+            $0.isUp && $0.node?.failedDisks.contains(id) == true
+        }) {
+            noteOutage(of: id)
         }
         for image in site.world.nodes.map(\.image) {
             for broker in image.brokers where broker.isFenced { noteOutage(of: broker.id) }
