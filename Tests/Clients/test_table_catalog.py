@@ -116,9 +116,9 @@ def test_describe_shows_a_table_and_read_loads_it(node):
 
     node.grant("analyst", "describe", "--topic", "shop.orders")
     assert names(port) == ["shop_orders"] and port.request("HEAD", path).status == 204
-    with pytest.raises(ForbiddenError, match="Read"):
+    with pytest.raises(ForbiddenError, match="the operation read on"):
         catalog(node, "analyst").load_table("chronik.shop_orders")
-    eventually(lambda: node.audited("refused", "User:analyst", "Read", "shop.orders"), "an audit")
+    eventually(lambda: node.audited("refused", "User:analyst", "read", "shop.orders"), "an audit")
 
     node.grant("analyst", "read", "--topic", "shop.orders")
     assert tables.row_count(catalog(node, "analyst").load_table("chronik.shop_orders")) == 3

@@ -57,7 +57,8 @@ def assert_readers_agree(topic):
     found = plain(sorted(query("duckdb", sql, *paths), key=tables.position))
     assert found == [{name: row[name] for name in names} for row in expected]
 
-    day = expected[len(expected) // 2]["kafka_timestamp"].date()
+    days = sorted(row["kafka_timestamp"].date() for row in expected if row["kafka_timestamp"])
+    day = days[len(days) // 2]
     of_day = f"{clickhouse} where kafka_timestamp >= toDateTime64('{day}', 6, 'UTC') {strings}"
     later = [
         row for row in expected if row["kafka_timestamp"] and row["kafka_timestamp"].date() >= day

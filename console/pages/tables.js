@@ -25,7 +25,8 @@ const badges = (/** @type {Api.Table} */ one) => [
 ];
 
 const stall = (/** @type {Api.Table} */ one) =>
-    one.stall_reason !== null && notice("bad", ["The table waits: ", withCommands(one.stall_reason)]);
+    one.stall_reason !== null &&
+    notice("bad", ["The table waits: ", withCommands(one.stall_reason)]);
 
 /** @type {import("../table.js").Column<Api.Table>[]} */
 const COLUMNS = [

@@ -1,6 +1,10 @@
 import KafkaProtocol
 import KafkaWire
 
+#if CHRONIK_PLANT
+import Platform
+#endif
+
 /// Registers tables, accepts their commits, and moves them from state to state.
 ///
 ///     live --delete--> hidden --undo--> live

@@ -69,13 +69,6 @@ struct TableWriterTests {
         #expect(metadataBytes < 1 << 20)
         expectEqual(Set(stored.keys), reachable)
         expectEqual(try cluster.storedRows(), 100 * commits)
-        print(
-            "FIGURES",
-            commits,
-            mostFiles,
-            cluster.table?.progress.totals.files ?? 0,
-            metadataBytes
-        )
     }
 
     @Test func `an idle table writes nothing, and in the end reads nothing`() throws {
