@@ -220,6 +220,7 @@ final class SwarmBalancer: @unchecked Sendable {
         let node = NodeID(machine.id)
         machine.disk.volume = (total: 200 << 20, usable: 36 << 20)
         site.world.narrate("node \(node) has 18 % of its disk")
+        site.tables?.endHolds()
         try await site.eventually {
             var request = DescribeLogDirsRequest()
             request.topics = nil

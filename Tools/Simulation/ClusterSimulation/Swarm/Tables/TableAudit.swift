@@ -1,9 +1,12 @@
 import Admin
+import Broker
 import Bytes
 import ClusterMetadata
 import Iceberg
 import KafkaHistory
 import KafkaProtocol
+import NodeCore
+import Operations
 import Platform
 import Tables
 
@@ -169,7 +172,7 @@ struct TableAudit {
         var keys = files.keys
         for table in image.tables.all where table.keepsRows {
             guard let head = image.publishedHead(of: table),
-                image.topic(table.topicID)?.writesTable == true
+                image.topic(table.topicID)?.writesTable == true, mayExpire(head)
             else {
                 keys = keys.filter { !$0.hasPrefix(table.folder + "/") }
                 continue
@@ -177,12 +180,26 @@ struct TableAudit {
             keys.subtract((try? files.needed(by: head, in: table.folder)) ?? [])
             keys.remove("\(table.folder)/\(PublishedMetadata.key(ofVersion: head.number))")
             keys.remove("\(table.folder)/\(PublishedMetadata.hintKey)")
+            // A commit that a restore has interrupted looks like one that is under way, until the next.
+            guard image.restore != nil else { continue }
+            keys = keys.filter {
+                !$0.hasPrefix(table.folder + "/")
+                    || TableFile(path: String($0.dropFirst(table.folder.count + 1)))?.version
+                        != head.number + 1
+            }
         }
         // Only a purge of its topic finds a table that a restore has forgotten.
         if image.mayHaveForgottenTables {
             keys = keys.filter { image.tables[String($0.prefix { $0 != "/" })] != nil }
         }
         return keys.min().map { "\($0) is an orphan, of \(keys.count)" }
+    }
+
+    /// After a clock has jumped, the grace time may not pass within the run.
+    private func mayExpire(_ head: TableVersion) -> Bool {
+        site.world.nodes.compactMap(\.node?.admin.clusterClock).allSatisfy {
+            $0.mayExpire && $0.now - head.time > -ClusterClock.precision
+        }
     }
 }
 
