@@ -211,7 +211,8 @@ def test_seeing_needs_describe_and_deleting_needs_delete_and_alter_configs(node)
     for needed, operation in [("delete", "delete"), ("alterConfigs", "alter-configs")]:
         assert not node.console("clerk").get("table", topic="guarded")["may_delete"]
         assert node.console("clerk").change("table/delete", topic="guarded")[0] == 403
-        assert f"operation {needed}" in clerk.run("table", "delete", "guarded", "--yes", code=77).stderr
+        refusal = clerk.run("table", "delete", "guarded", "--yes", code=77).stderr
+        assert f"operation {needed}" in refusal
         assert node.audited("refused", "User:clerk", needed, "guarded", "/admin/table/delete")
         node.grant("clerk", operation, "--topic", "guarded")
     unplanned = {"topic": "guarded", "dry_run": False}

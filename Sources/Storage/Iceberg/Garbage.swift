@@ -17,7 +17,9 @@ package struct Garbage: Sendable {
     private var attempts: [Int64: Int64] = [:]
     private var liveAtFloor: Set<TableFile> = []
 
-    /// Without `base`, only orphans are garbage. With it, pass on the floor's files with ``keep(_:)``.
+    /// Without `base`, only orphans are garbage.
+    ///
+    /// With it, pass on the floor's files with ``keep(_:)``.
     package init(head: TableMetadata?, base: TableMetadata?) {
         self.head = head?.snapshots.last?.list.version ?? 0
         self.base = base?.snapshots.last?.list.version ?? 0

@@ -5,8 +5,9 @@ import TableRows
 /// The contents of a table at one version, as far as its manifest list.
 package struct TableContents: Sendable {
     package let metadata: TableMetadata
-    /// The first manifest of each schema and spec is *open*: appends and merges rewrite it. The others
-    /// are *sealed*.
+    /// The first manifest of each schema and spec is *open*: appends and merges rewrite it.
+    ///
+    /// The others are *sealed*.
     package let manifests: [ManifestFile]
 
     package init(metadata: TableMetadata, manifests: [ManifestFile]) {
@@ -65,7 +66,9 @@ package struct VersionDraft: Sendable {
     /// Earlier snapshots name the old location, so none is listed any more.
     private let isRelocated: Bool
 
-    /// `attempt` is random and positive. At a new `location`, the caller must rewrite every manifest.
+    /// `attempt` is random and positive.
+    ///
+    /// At a new `location`, the caller must rewrite every manifest.
     package init(after contents: TableContents, totals: Sums, attempt: Int64, at location: String) {
         metadata = contents.metadata
         // A manifest that has only deleted files belongs to its own snapshot.

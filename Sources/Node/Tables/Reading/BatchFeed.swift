@@ -23,7 +23,9 @@ struct BatchFeed: @unchecked Sendable {
         )
     }
 
-    /// Returns why the writer has stopped; `nil` after the last batch. Call it on a worker.
+    /// Returns why the writer has stopped; `nil` after the last batch.
+    ///
+    /// Call it on a worker.
     mutating func feed(_ rows: RowWriter) throws -> RowWriter.Stop? {
         while let (batch, isVisible) = try current ?? nextBatch() {
             current = (batch, isVisible)
