@@ -13,12 +13,17 @@ struct TableListing: FollowedState {
         let image = scope.context.image
         // Differences are stored, and a node below this level cannot read the kind.
         guard image.featureLevel >= .level6 else { return ([], ()) }
+        var selected: [String] {
+            scope.sourceTopics.map(\.name).filter(scope.link.topics.selects(topic:))
+        }
         let names: [String]
         switch scope.occasion {
         case .round, .lastStep: names = []
-        case .check:
-            names = scope.sourceTopics.map(\.name).filter(scope.link.topics.selects(topic:))
-        case .cutOver: names = scope.continuedTopics.map(\.topic.name)
+        case .check: names = selected
+        case .cutOver:
+            // A link that was just created has no mirrors yet.
+            let unmirrored = scope.isWholeLink ? selected.filter { image.topic($0) == nil } : []
+            names = scope.continuedTopics.map(\.topic.name) + unmirrored
         case .copyBack:
             let own = image.sortedTopics.filter { image.tables.live(of: $0.id) != nil }
             let differences = own.map {
