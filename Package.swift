@@ -461,10 +461,15 @@ case "quick":
         // Packages take the programs without Swift's libraries, but Swift Testing is only dynamic,
         // and the tests inherit a program's linker flags. So the tests are linked in a second step.
         if linksStatically, target.type == .executable {
-            // Only what `program` made has linker settings. A static link exports every symbol by
-            // default, which makes the linker keep unused functions.
+            let linkerFlags = [
+                // A static link exports every symbol by default, which keeps unused functions.
+                "--no-export-dynamic",
+                // A tenth of the unoptimized code is functions that are identical to others.
+                "--icf=all",
+            ]
+            // Only what `program` made has linker settings.
             target.linkerSettings?.append(
-                .unsafeFlags(["-static-stdlib", "-Xlinker", "--no-export-dynamic"])
+                .unsafeFlags(["-static-stdlib"] + linkerFlags.flatMap { ["-Xlinker", $0] })
             )
         }
     }
