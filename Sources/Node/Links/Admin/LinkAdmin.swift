@@ -127,6 +127,7 @@ struct LinkAdmin {
         let selected = try topics(of: link, matching: patterns)
         let found = try await LinkComparer(context: context, link: link).respond(
             about: selected,
+            isWholeLink: patterns == nil,
             isBack: isBack
         )
         return .object([("name", .string(link.name))] + found.members(for: audience))

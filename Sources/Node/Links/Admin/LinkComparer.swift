@@ -34,7 +34,11 @@ struct LinkComparer {
     }
 
     /// For the compare route.
-    func respond(about topics: [MirroredTopic], isBack: Bool) async throws -> Result {
+    func respond(
+        about topics: [MirroredTopic],
+        isWholeLink: Bool,
+        isBack: Bool
+    ) async throws -> Result {
         do {
             return try await LinkSetup(context: context).withSource(of: link) { source in
                 await compare(
@@ -42,6 +46,7 @@ struct LinkComparer {
                         isBack ? .copyBack : .cutOver,
                         of: link,
                         topics: topics,
+                        isWholeLink: isWholeLink,
                         at: source,
                         in: context
                     )

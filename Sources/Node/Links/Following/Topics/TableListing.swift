@@ -21,9 +21,10 @@ struct TableListing: FollowedState {
         case .round, .lastStep: names = []
         case .check: names = selected
         case .cutOver:
-            // A link that was just created has no mirrors yet.
-            let unmirrored = scope.isWholeLink ? selected.filter { image.topic($0) == nil } : []
-            names = scope.continuedTopics.map(\.topic.name) + unmirrored
+            // A link that was just created had no mirrors yet when the comparison began.
+            let mirrored = Set(scope.topics.map(\.topic.name))
+            let others = scope.isWholeLink ? selected.filter { !mirrored.contains($0) } : []
+            names = scope.continuedTopics.map(\.topic.name) + others
         case .copyBack:
             let own = image.sortedTopics.filter { image.tables.live(of: $0.id) != nil }
             let differences = own.map {
