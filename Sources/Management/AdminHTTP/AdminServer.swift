@@ -216,7 +216,7 @@ package final class AdminServer: Sendable {
         if bodyCount.pointee > 0 {
             let bytes = UnsafeRawBufferPointer(start: body, count: bodyCount.pointee)
             bodyCount.pointee = 0
-            return exchange.body.withLock { $0.append(bytes, drain: server.drain) } ? .YES : .NO
+            return exchange.receive(bytes, drain: server.drain) ? .YES : .NO
         }
         if let outcome = server.waiting.remove(exchange)?.takeOutcome() {
             return server.proceed(outcome, exchange, connection)

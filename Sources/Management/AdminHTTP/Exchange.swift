@@ -13,6 +13,12 @@ struct DaemonSocket: ClosableConnection {
         var entry = pollfd(fd: descriptor, events: WaitingRequests.peerHasClosed, revents: 0)
         return poll(&entry, 1, 0) > 0
     }
+
+    /// Whether the peer has closed, and all of its bytes have been read.
+    var isAtEnd: Bool {
+        var byte: UInt8 = 0
+        return recv(descriptor, &byte, 1, Int32(MSG_PEEK | MSG_DONTWAIT)) == 0
+    }
 }
 
 /// One request from its first line to the last byte of its response.
@@ -42,6 +48,14 @@ final class Exchange: HTTPExchange {
     ) {
         (self.head, self.socket, self.lease) = (head, socket, lease)
         body = Mutex(RequestBody(length: length, limit: limit, lease: lease))
+    }
+
+    /// Adds a piece of the body; false once the connection is to be closed.
+    func receive(_ piece: UnsafeRawBufferPointer, drain: UploadDrain) -> Bool {
+        body.withLock { body in
+            // The daemon misses a close that arrives together with data, until its idle timeout.
+            body.append(piece, drain: drain) && !(body.isBelowAnnouncedLength && socket.isAtEnd)
+        }
     }
 
     var hasEnded: Bool { state.withLock { if case .ended = $0 { true } else { false } } }

@@ -10,8 +10,8 @@ struct RequestBody {
     private(set) var bytes: [UInt8] = []
     private(set) var refusal: Refusal?
     let limit: Int
-    /// The announced length, or else the limit.
-    private let expected: Int
+    /// `nil` for a chunked body.
+    private let length: Int?
     private let lease: PortMemory.Lease?
     private var capacity = 0
     /// Includes the bytes that were discarded.
@@ -19,9 +19,11 @@ struct RequestBody {
     private var permit: UploadDrain.Permit?
 
     init(length: Int?, limit: Int, lease: PortMemory.Lease?) {
-        (self.limit, expected, self.lease) = (limit, length ?? limit, lease)
+        (self.length, self.limit, self.lease) = (length, limit, lease)
         if lease?.grow(by: 0) == false { refusal = .noMemory }
     }
+
+    var isBelowAnnouncedLength: Bool { count < length ?? 0 }
 
     /// False once the connection is to be closed.
     ///
@@ -41,7 +43,7 @@ struct RequestBody {
 
     /// Takes at most twice what has arrived, so that announcing a length holds no memory.
     private mutating func grow() {
-        let wanted = max(count, min(2 * capacity, expected))
+        let wanted = max(count, min(2 * capacity, length ?? limit))
         guard lease?.grow(by: wanted - capacity) != false else {
             return discard(because: .noMemory)
         }

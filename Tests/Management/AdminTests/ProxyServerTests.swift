@@ -156,6 +156,20 @@ import Testing
         }
     }
 
+    @Test func `frees the part of a body that arrives together with its client's close`()
+        async throws
+    {
+        try await withServer { server in
+            for _ in 0..<20 {
+                let length = "Content-Length: 1000000\r\n"
+                try await send("POST /t", length, body: 100_000, to: server).close()
+            }
+            try await expectContains(post(1, to: server), " 200 OK")
+            await wait { memory.usedBytes == 0 }
+            expectEqual(backend.requestCount, 1)
+        }
+    }
+
     @Test(arguments: [true, false])
     func `closes a slow client for another one`(sends: Bool) async throws {
         try await withServer { server in
