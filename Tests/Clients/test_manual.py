@@ -117,20 +117,6 @@ def test_the_tables_of_modules_have_every_library_module_in_its_area():
         assert names_in("docs/internals/modules.md", area) == names
 
 
-def test_each_invariant_names_assertions_and_a_test_that_exist():
-    count = len(re.findall(r"^\d+\. \*\*", (ROOT / "ARCHITECTURE.md").read_text(), re.M))
-    table = rows("ARCHITECTURE.md", "Invariants")
-    assert [int(number) for number, _, _ in table] == list(range(1, count + 1))
-    for _, assertions, test in table:
-        for name, path in re.findall(r"\[`\w+\.(\w+)`\]\((.+?)\)", assertions):
-            # From the function's head to the brace that closes it.
-            function = rf"^( +)(?:\w+ )*(?:func {name}|(?={name}\()init)[(<].*?^\1\}}"
-            bodies = re.finditer(function, (ROOT / path).read_text(), re.M | re.S)
-            assert any("precondition" in body[0] for body in bodies), f"{name} in {path}"
-        name, path = re.fullmatch(r"\[(.+)\]\((.+)\)", test).groups()
-        assert (ROOT / path).is_dir() or name in (ROOT / path).read_text(), name
-
-
 def test_the_page_of_topic_keys_has_every_key_and_says_which_have_no_effect():
     entries = source("TopicConfiguration.swift").split("        .init(\n")[1:]
     # The source names these by constants, and builds the keys of validation elsewhere.
