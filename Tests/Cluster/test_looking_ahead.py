@@ -246,8 +246,8 @@ def test_the_gauges_of_limits_are_those_of_the_reference(cluster_factory):
     site.consume("billing", "orders", 1)
 
     page = (ROOT / "docs/reference/limits.md").read_text()
-    table = page.split("## Limits that warn")[1].split("\n## ")[0]
-    stated = dict(re.findall(r"^\| `(\w+)` \|[^|]*\| ([^|]*) \|", table, re.M))
+    # A remark may follow the default, after a comma.
+    stated = dict(re.findall(r"\(gauge `(\w+)`\) \| (.+?)(?:, | \|)", page))
     source = (ROOT / "Sources/Node/Operations/Limits/Limit.swift").read_text()
     assert len(stated) == len(re.findall(r"^    case ", source, re.M))
     limits = gauges(node, "chronik_limit_max")
