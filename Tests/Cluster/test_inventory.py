@@ -233,11 +233,14 @@ def test_the_reference_has_the_inventory():
     kinds, events = (list(dict.fromkeys(place[axis] for place in cells)) for axis in (0, 1))
     grid = [["kind", *events], ["---"] * (len(events) + 1)]
     grid += [[f"`{kind}`", *(cells[kind, e]["outcome"] for e in events)] for kind in kinds]
-    notes = [["event", "kinds", "what is named"], ["---"] * 3]
+    # Events that name the same of the same kinds share a row.
+    named = {}
     for event in events:
-        for detail in dict.fromkeys(cells[kind, event]["detail"] for kind in kinds):
+        for detail in filter(None, dict.fromkeys(cells[kind, event]["detail"] for kind in kinds)):
             alike = [f"`{kind}`" for kind in kinds if cells[kind, event]["detail"] == detail]
-            notes += [[event, ", ".join(alike), detail]] if detail else []
+            named.setdefault((", ".join(alike), detail), []).append(event)
+    notes = [["events", "kinds", "what is named"], ["---"] * 3]
+    notes += [[", ".join(sharing), *note] for note, sharing in named.items()]
     page = (ROOT / "docs/reference/inventory.md").read_text()
     for rows in (grid, notes):
         table = "".join(f"| {' | '.join(row)} |\n" for row in rows)
