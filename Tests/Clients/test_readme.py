@@ -29,6 +29,11 @@ CLIENT_PROPERTIES = {
 }
 
 
+def in_the_tour_if_of_the_readme(section):
+    page, _, heading = section.partition("#")
+    return pytest.param(section, marks=[pytest.mark.tour(heading)] if page == "README.md" else [])
+
+
 @pytest.mark.parametrize("section", manual.sections(manual.REGISTRY))
 def test_examples_with_schemas_run_and_print_what_is_shown(section, tmp_path):
     registry = free_address()
@@ -40,7 +45,9 @@ def test_examples_with_schemas_run_and_print_what_is_shown(section, tmp_path):
         assert broker.stop() == 0, broker.read_log()
 
 
-@pytest.mark.parametrize("section", manual.sections(manual.HTTP))
+@pytest.mark.parametrize(
+    "section", list(map(in_the_tour_if_of_the_readme, manual.sections(manual.HTTP)))
+)
 def test_examples_over_http_run_and_print_what_is_shown(section, tmp_path):
     with HTTPBroker(tmp_path / "data", "offsets.topic.num.partitions=1") as broker:
         addresses = {"127.0.0.1:9092": broker.address, "127.0.0.1:8082": broker.http_address}
@@ -65,11 +72,6 @@ def test_the_guide_to_tables_runs_and_prints_what_is_shown(tmp_path):
         addresses = {"127.0.0.1:9092": broker.address, "127.0.0.1:8082": broker.http_address}
         manual.run_section(manual.TABLES, tmp_path, addresses, wait_for_the_tables)
         assert stored.files("clicks") == set()
-
-
-def in_the_tour_if_of_the_readme(section):
-    page, _, heading = section.partition("#")
-    return pytest.param(section, marks=[pytest.mark.tour(heading)] if page == "README.md" else [])
 
 
 @pytest.mark.parametrize(
@@ -110,6 +112,36 @@ def test_each_line_of_a_configuration_file_is_taken(tmp_path):
         lines = [n for n, line in enumerate(block.text.splitlines(), 1) if " = " in line]
         taken = re.findall(rf"# {re.escape(str(path))}:(\d+)$", done.stdout, re.M)
         assert sorted(map(int, taken)) == lines
+
+
+# MARK: The README
+
+
+def test_the_readme_can_be_read_in_two_minutes():
+    assert (ROOT / "README.md").stat().st_size < 8_000
+
+
+def test_the_figures_of_the_readme_are_among_those_of_the_benchmarks_and_of_one_commit():
+    page = "docs/reference/benchmarks.md"
+    readme, benchmarks = (
+        set(re.findall(r"\b[0-9a-f]{8}\b", (ROOT / name).read_text()))
+        for name in ("README.md", page)
+    )
+    assert len(readme) == 1 and readme == benchmarks
+    measured = []
+    for heading, suffix in (("One broker", ""), ("Three nodes", ", three nodes")):
+        figures = {tuple(row[:2]): row for row in manual.rows(page, heading) if len(row) == 11}
+        assert figures, heading
+        for (load, broker), kafka in figures.items():
+            if broker == "kafka":
+                # The rate, p99 and processor time.
+                pairs = [(figures[load, "chronik"][it], kafka[it]) for it in (2, 5, 6)]
+                measured.append([load + suffix, *(" / ".join(p) if all(p) else "" for p in pairs)])
+    # The failover, without the ranges.
+    failover = [row for row in manual.rows(page, "Three nodes") if len(row) == 3]
+    measured += [[label, *(it.split()[0] for it in cells)] for label, *cells in failover]
+    shown = manual.rows("README.md", "Performance")
+    assert shown and [row for row in shown if row not in measured] == []
 
 
 # MARK: Settings
