@@ -10,7 +10,7 @@ build-optimized = CHRONIK_BUILD=release CHRONIK_PROGRAMS='$(1)' $(SWIFT_BUILD) -
 # Run-time checks of exclusive access cost a small produce 3 %. The planted build keeps them.
 RELEASE_FLAGS := -Xswiftc -enforce-exclusivity=unchecked
 SHIPPED := chronik chronik-server chronik-bench
-# The quick build, which `make run` and `make test` share: Package.swift optimizes only its data path.
+# The quick build, which `make run`, `make chronik` and `make test` share: Package.swift optimizes only its data path.
 # A separate job for a module's interface would check its types twice.
 BUILD_QUICK := CHRONIK_BUILD=quick CHRONIK_FUZZ=1 $(SWIFT_BUILD) --scratch-path .build/quick \
 	-c release --disable-index-store -Xswiftc -enable-testing -Xswiftc -use-ld=lld \
@@ -60,7 +60,7 @@ define play-seeds
 endef
 
 .DEFAULT_GOAL := help
-.PHONY: help setup setup-tests setup-all-tests run programs build build-shipped build-server build-sim \
+.PHONY: help setup setup-tests setup-all-tests run chronik programs build build-shipped build-server build-sim \
 	build-tests check test test-all test-long test-core test-first-seeds test-tour test-simulation-long \
 	test-unit test-integration test-seeds test-swift test-simulation test-planted simulate fuzz test-clients \
 	test-compatibility test-cluster test-cluster-long test-timing test-upgrade test-embedding docs site \
@@ -81,16 +81,22 @@ setup-tests:
 setup-all-tests:
 	@scripts/setup --all-tests
 
-run: setup ## build the server quickly, and start it on 127.0.0.1:9092 with its data in ./data
+run: setup ## build the server quickly, and start it on 127.0.0.1:9092, with HTTP on 8082 and its data in ./data
 	CHRONIK_STATIC=1 $(BUILD_QUICK) --product chronik-server
 	$(call keep-programs,-name chronik-server)
-	@echo "The broker starts on 127.0.0.1:9092. From another terminal, send it the first message:"
+	@echo "The broker starts on 127.0.0.1:9092, with HTTP on 8082. From another terminal, write through both and read back:"
 	@echo "    echo hello | kcat -b 127.0.0.1:9092 -t greetings -P"
+	@echo "    curl 127.0.0.1:8082/topics/greetings -d '{\"records\": [{\"value\": \"hello\"}]}' -H 'Content-Type: application/vnd.kafka.string.v2+json'"
 	@echo "    kcat -b 127.0.0.1:9092 -t greetings -C -e"
 	@echo "Its console is at http://127.0.0.1:9644/"
-	@echo "'make programs' adds the command line, .build/bin/chronik."
+	@echo "'make chronik' adds the command line, .build/bin/chronik."
 	@echo "This build optimizes only produce and fetch. For production, use 'make package' or 'make install'."
-	.build/bin/chronik-server standalone
+	CHRONIK_HTTP_ADDR=$${CHRONIK_HTTP_ADDR:-127.0.0.1:8082} .build/bin/chronik-server standalone
+
+# One invocation for both, so that the command compiles beside the server's long chain of modules.
+chronik: setup ## the server and the command of the quick build, under .build/bin; the guides need no more
+	CHRONIK_STATIC=1 CHRONIK_PROGRAMS='chronik chronik-server' $(BUILD_QUICK)
+	$(call keep-programs,\( -name chronik -o -name chronik-server \))
 
 programs: setup ## all programs of the quick build, under .build/bin
 	CHRONIK_STATIC=1 $(BUILD_QUICK)

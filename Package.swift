@@ -418,12 +418,16 @@ let alwaysOptimized = dataPath.union([
     "RecordText", "Parquet", "TableRows",
 ])
 
+let programs = Set(
+    (Context.environment["CHRONIK_PROGRAMS"] ?? "").split(separator: " ").map(String.init)
+)
+
 // Only the Makefile sets these variables, so a package that embeds the library meets no unsafe flags.
 switch Context.environment["CHRONIK_BUILD"] {
 case "release":
-    let programs = Context.environment["CHRONIK_PROGRAMS"] ?? ""
-    keepOnly(Set(programs.split(separator: " ").map(String.init)))
+    keepOnly(programs)
 case "quick":
+    if !programs.isEmpty { keepOnly(programs) }
     // The package manager links all test targets into one program.
     if let wanted = Context.environment["CHRONIK_TEST_TARGETS"]?.split(separator: " "),
         !wanted.isEmpty
