@@ -19,16 +19,33 @@ final class ChildProcess {
         }
     }
 
+    enum Destination {
+        /// Both streams are appended to this file.
+        case log(String)
+        /// Standard output goes to this descriptor, and standard error is inherited. The process
+        /// gets a session of its own, so that it can outlive the terminal.
+        case pipe(Int32)
+    }
+
     /// `F_SETSIG` of fcntl(2), which Glibc hides behind `_GNU_SOURCE`.
     private static let setSignal: Int32 = 10
+    /// `POSIX_SPAWN_SETSID`, which it hides too.
+    private static let newSession: Int16 = 0x80
+
+    /// The path of this process's program.
+    static var ownProgram: String? {
+        guard let path = realpath("/proc/self/exe", nil) else { return nil }
+        defer { free(path) }
+        return String(cString: path)
+    }
 
     let id: pid_t
     private let pipeWriter: Int32
     private var lastState = State.running
 
-    /// Starts the process and appends its output to `log`; it has its own process group, so Ctrl-C
-    /// does not reach it.
-    init(_ words: [String], environment: [String: String], log: String) throws(CommandError) {
+    /// Starts the process in a process group of its own, so that Ctrl-C does not reach it.
+    init(_ words: [String], environment: [String: String], output: Destination) throws(CommandError)
+    {
         var ends: [Int32] = [0, 0]
         guard pipe(&ends) == 0 else { throw Self.failure(words[0], errno) }
         defer { close(ends[0]) }
@@ -44,10 +61,16 @@ final class ChildProcess {
             for text in arguments + variables { free(text) }
         }
         posix_spawn_file_actions_adddup2(&actions, ends[0], STDIN_FILENO)
-        let flags = O_WRONLY | O_CREAT | O_APPEND
-        posix_spawn_file_actions_addopen(&actions, STDOUT_FILENO, log, flags, 0o600)
-        posix_spawn_file_actions_adddup2(&actions, STDOUT_FILENO, STDERR_FILENO)
-        posix_spawnattr_setflags(&attributes, Int16(POSIX_SPAWN_SETPGROUP))
+        switch output {
+        case .log(let path):
+            let flags = O_WRONLY | O_CREAT | O_APPEND
+            posix_spawn_file_actions_addopen(&actions, STDOUT_FILENO, path, flags, 0o600)
+            posix_spawn_file_actions_adddup2(&actions, STDOUT_FILENO, STDERR_FILENO)
+            posix_spawnattr_setflags(&attributes, Int16(POSIX_SPAWN_SETPGROUP))
+        case .pipe(let writer):
+            posix_spawn_file_actions_adddup2(&actions, writer, STDOUT_FILENO)
+            posix_spawnattr_setflags(&attributes, Self.newSession)
+        }
         var id: pid_t = 0
         let result = posix_spawnp(
             &id,

@@ -1,121 +1,214 @@
 import Arguments
 import Glibc
-import KafkaClient
-import KafkaMessages
 import Platform
-
-/// The addresses of one node of a development cluster.
-struct DevNode {
-    let id: Int
-    let kafka: SocketAddress
-    let admin: SocketAddress
-    let registry: SocketAddress
-    let http: SocketAddress
-    /// `nil` for a standalone node.
-    let raft: SocketAddress?
-}
 
 /// Server processes on this machine, from their start to their end.
 final class DevCluster {
+    private final class Member {
+        enum State {
+            /// It was started, and has not been seen to end.
+            case running(ChildProcess)
+            /// With the time at which `--restart` starts it again.
+            case down(restartTime: Int64?)
+        }
+
+        let node: DevNode
+        /// Those of its latest start.
+        var settings: DevSettings
+        var state = State.down(restartTime: nil)
+
+        init(_ node: DevNode, _ settings: DevSettings) {
+            self.node = node
+            self.settings = settings
+        }
+
+        var process: ChildProcess? {
+            if case .running(let process) = state { process } else { nil }
+        }
+
+        var restartTime: Int64? { if case .down(let time) = state { time } else { nil } }
+    }
+
     private static let timeout = Int64.seconds(60)
     private static let pollInterval = Int64.milliseconds(50)
 
-    private let nodes: [DevNode]
+    private let members: [Member]
     private let directory: DevDirectory
+    private let readiness: DevReadiness
     private let context: CommandContext
-    /// The nodes that were started and have not been seen to end.
-    private var running: [(node: DevNode, process: ChildProcess)] = []
-    /// The nodes that ended after they were ready, with the time at which `--restart` starts them
-    /// again.
-    private var stopped: [(node: DevNode, restartTime: Int64?)] = []
 
-    init(_ nodes: [DevNode], in directory: DevDirectory, _ context: CommandContext) {
-        self.nodes = nodes
+    init(
+        _ nodes: [DevNode],
+        in directory: DevDirectory,
+        _ context: CommandContext
+    ) throws(CommandError) {
+        members = try nodes.map { node throws(CommandError) in
+            Member(node, try DevSettings(of: node, among: nodes, in: directory, context))
+        }
+        readiness = DevReadiness(nodeCount: nodes.count, context)
         self.directory = directory
         self.context = context
     }
 
+    /// A node that is down has no process id.
     var summary: Details {
-        Details(
+        let (first, settings) = (members[0].node, members[0].settings)
+        let rows: [[Cell]] = members.map { member in
             [
-                "brokers": .text(nodes.map { "\($0.kafka)" }.joined(separator: ",")),
-                "console": "http://\(nodes[0].admin)/",
-                "schema_registry": "http://\(nodes[0].registry)",
-                "http": "http://\(nodes[0].http)",
+                .integer(member.node.id), .integer(member.process?.id), "\(member.settings.broker)",
+                "\(member.node.admin)", .text(directory.log(of: member.node.id)),
+            ]
+        }
+        return Details(
+            [
+                "brokers": .text(members.map { "\($0.settings.broker)" }.joined(separator: ",")),
+                "console": .text(settings.url(of: first.admin) + "/"),
+                "schema_registry": .text(settings.url(of: first.registry)),
+                "http": .text(settings.url(of: first.http)),
                 "data_dir": .text(directory.path),
             ],
-            tables: [
-                "nodes": Table(
-                    ["node", "pid", "broker", "admin", "log"],
-                    rows: running.map { node, process in
-                        [
-                            .integer(node.id), .integer(process.id), "\(node.kafka)",
-                            "\(node.admin)", .text(directory.log(of: node.id)),
-                        ]
-                    }
-                )
-            ]
+            tables: ["nodes": Table(["node", "pid", "broker", "admin", "log"], rows: rows)]
         )
     }
 
-    private func launch(_ node: DevNode) throws(CommandError) -> ChildProcess {
-        // Otherwise the server would read the variables of a production node as its settings.
-        let environment = context.environment.filter {
-            !$0.key.hasPrefix("CHRONIK_") && $0.key != "NOTIFY_SOCKET"
-        }
-        let log = directory.log(of: node.id)
-        let process = try ChildProcess(words(for: node), environment: environment, log: log)
-        running.append((node, process))
-        return process
-    }
+    var downNodes: [Int] { members.filter { $0.process == nil }.map(\.node.id) }
 
     /// Returns once every node serves clients and knows all others.
     func start() async throws(CommandError) {
-        for node in nodes { _ = try launch(node) }
+        for member in members { _ = try launch(member, with: member.settings) }
+        try await wait(for: members, until: .serving)
+    }
+
+    /// Notes the nodes that have ended, and starts those that are due; a node may be killed, to see
+    /// what the others do.
+    func watch() throws(CommandError) {
+        let isInteractive = context.output.terminal.isInteractive
+        let now = context.loop.clock.monotonicNanoseconds
+        let due = context.arguments[DevCommand.restart].map { now + .milliseconds(Int64($0)) }
+        for member in members {
+            guard let ended = takeEnd(of: member, restartTime: due) else { continue }
+            context.output.note(ended + (isInteractive ? "; Enter starts it again" : ""))
+        }
+        let isAsked = isInteractive && Self.takeTypedLine()
+        for member in members where member.process == nil {
+            guard isAsked || member.restartTime ?? .max <= now else { continue }
+            do {
+                let process = try launch(member, with: currentSettings(of: member))
+                context.output.note("node \(member.node.id) starts again, with pid \(process.id)")
+            } catch {
+                member.state = .down(restartTime: nil)
+                context.output.report(error)
+            }
+        }
+        guard
+            isInteractive || members.contains(where: { $0.process != nil || $0.restartTime != nil })
+        else { throw CommandError("no node is running any more") }
+    }
+
+    /// Starts the nodes that are down, and then restarts the others one at a time.
+    ///
+    /// No node stops unless the settings of all are valid.
+    func restart(reportingTo output: Output) async throws(CommandError) {
+        let planned = try members.map { member throws(CommandError) in
+            (member: member, settings: try currentSettings(of: member))
+        }
+        let down = planned.filter { $0.member.process == nil }
+        for launches in [down] + planned.filter({ $0.member.process != nil }).map({ [$0] }) {
+            let step = launches.map(\.member)
+            for failure in await stop(step) { output.warn(failure) }
+            do {
+                for (member, settings) in launches { _ = try launch(member, with: settings) }
+                try await wait(for: step, until: .inSync)
+            } catch {
+                // The next restart then begins with these nodes, and spares the healthy ones.
+                _ = await stop(step)
+                throw error
+            }
+            for member in step { output.note("node \(member.node.id) has restarted") }
+        }
+    }
+
+    /// Stops all nodes, and returns their failures once all have ended.
+    func stop() async -> [String] { await stop(members) }
+
+    private func stop(_ chosen: [Member]) async -> [String] {
+        for member in chosen { member.process?.signal(SIGTERM) }
         let deadline = context.loop.clock.monotonicNanoseconds + Self.timeout
-        for (index, node) in nodes.enumerated() {
-            context.output.progress("nodes ready", done: Int64(index), of: Int64(nodes.count))
-            while await !isReady(node) {
+        var failures: [String] = []
+        for member in chosen {
+            guard let process = member.process else { continue }
+            while process.state == .running {
+                if context.loop.clock.monotonicNanoseconds > deadline { process.signal(SIGKILL) }
+                await context.loop.sleep(nanoseconds: Self.pollInterval)
+            }
+            if let ended = takeEnd(of: member), process.state != .exited(0) {
+                failures.append(ended)
+            }
+        }
+        return failures
+    }
+
+    private func currentSettings(of member: Member) throws(CommandError) -> DevSettings {
+        try DevSettings(of: member.node, among: members.map(\.node), in: directory, context)
+    }
+
+    private func launch(
+        _ member: Member,
+        with settings: DevSettings
+    ) throws(CommandError) -> ChildProcess {
+        let process = try ChildProcess(
+            [server] + settings.arguments,
+            environment: settings.environment,
+            output: .log(directory.log(of: member.node.id))
+        )
+        member.settings = settings
+        member.state = .running(process)
+        return process
+    }
+
+    private func wait(
+        for chosen: [Member],
+        until goal: DevReadiness.Goal
+    ) async throws(CommandError) {
+        let deadline = context.loop.clock.monotonicNanoseconds + Self.timeout
+        for (index, member) in chosen.enumerated() {
+            context.output.progress("nodes ready", done: Int64(index), of: Int64(chosen.count))
+            while try await !readiness.hasReached(goal, member.settings) {
                 if context.interrupt.isRequested { throw CommandError(nil, exitCode: .interrupted) }
-                if let ended = takeEnded().first { throw CommandError(ended) }
+                for other in chosen {
+                    guard let ended = takeEnd(of: other) else { continue }
+                    throw CommandError(ended, remedy: remedy(for: other))
+                }
                 guard context.loop.clock.monotonicNanoseconds < deadline else {
+                    let id = member.node.id
                     throw CommandError(
-                        "node \(node.id) is not ready after a minute: \(directory.lastLogLine(of: node.id))",
-                        remedy: "with --data-dir, the logs are kept"
+                        "node \(id) is not ready after a minute: \(directory.lastLogLine(of: id))",
+                        remedy: remedy(for: member)
                     )
                 }
                 await context.loop.sleep(nanoseconds: Self.pollInterval)
             }
         }
+        context.output.endProgress()
     }
 
-    /// Returns at a signal; a node may be killed meanwhile, to see what the others do.
-    func watch() async throws(CommandError) {
-        let isInteractive = context.output.terminal.isInteractive
-        while !context.interrupt.isRequested {
-            let now = context.loop.clock.monotonicNanoseconds
-            let due = context.arguments[DevCommand.restart].map { now + .milliseconds(Int64($0)) }
-            let before = running
-            for ended in takeEnded() {
-                context.output.note(ended + (isInteractive ? "; Enter starts it again" : ""))
-            }
-            for (node, process) in before where !running.contains(where: { $0.process === process })
-            {
-                // A node that failed by itself would only fail again.
-                let hasFailed = if case .exited(1...) = process.state { true } else { false }
-                stopped.append((node, hasFailed ? nil : due))
-            }
-            let isAsked = isInteractive && Self.takeTypedLine()
-            for (node, time) in stopped where isAsked || time ?? .max <= now {
-                context.output.note("node \(node.id) starts again, with pid \(try launch(node).id)")
-                stopped.removeAll { $0.node.id == node.id }
-            }
-            guard
-                !running.isEmpty || isInteractive
-                    || stopped.contains(where: { $0.restartTime != nil })
-            else { throw CommandError("no node is running any more") }
-            await context.interrupt.sleep(nanoseconds: .milliseconds(200), on: context.loop)
+    private func remedy(for member: Member) -> String {
+        directory.isTemporary
+            ? "with --data-dir, the logs are kept"
+            : "read \(directory.log(of: member.node.id)), remove the cause, and repeat the command"
+    }
+
+    /// Marks a node whose process has ended as down, and says how it ended.
+    private func takeEnd(of member: Member, restartTime: Int64? = nil) -> String? {
+        guard let state = member.process?.state, state != .running else { return nil }
+        let id = member.node.id
+        guard case .exited(1...) = state else {
+            member.state = .down(restartTime: restartTime)
+            return "node \(id) \(state)"
         }
+        // A node that failed by itself would only fail again.
+        member.state = .down(restartTime: nil)
+        return "node \(id) \(state): \(directory.lastLogLine(of: id))"
     }
 
     /// Reads a line without waiting; a background job must not read, or it would be stopped.
@@ -126,65 +219,11 @@ final class DevCluster {
         return read(STDIN_FILENO, &line, 4_096) > 0
     }
 
-    /// Stops all nodes, and returns their failures once all have ended.
-    func stop() async -> [String] {
-        for (_, process) in running { process.signal(SIGTERM) }
-        let deadline = context.loop.clock.monotonicNanoseconds + Self.timeout
-        for (_, process) in running {
-            while process.state == .running {
-                if context.loop.clock.monotonicNanoseconds > deadline { process.signal(SIGKILL) }
-                await context.loop.sleep(nanoseconds: Self.pollInterval)
-            }
-        }
-        running.removeAll { $0.process.state == .exited(0) }
-        return takeEnded()
-    }
-
-    private func takeEnded() -> [String] {
-        let ended = running.filter { $0.process.state != .running }
-        running.removeAll { entry in ended.contains { $0.process === entry.process } }
-        return ended.map { node, process in
-            let reason =
-                if case .exited(1...) = process.state {
-                    ": " + directory.lastLogLine(of: node.id)
-                } else { "" }
-            return "node \(node.id) \(process.state)\(reason)"
-        }
-    }
-
-    private func isReady(_ node: DevNode) async -> Bool {
-        let settings = ClientSettings(clientID: "chronik")
-        let client = ClusterClient(bootstrap: [node.kafka], settings, on: context.loop)
-        defer { client.close() }
-        return (try? await client.refresh([]))?.brokers.count == nodes.count
-    }
-
-    private func words(for node: DevNode) -> [String] {
-        let own = [
-            "--listen-addr=\(node.kafka)", "--admin-addr=\(node.admin)",
-            "--schema-registry-addr=\(node.registry)", "--http-addr=\(node.http)",
-            "--data-dir=\(directory.data(of: node.id))",
-        ]
-        let given = context.arguments.all(DevCommand.settings).map { ($0.key, $0.value) }
-        let usual = [("group.initial.rebalance.delay.ms", "0"), ("admin.console.writers", "all")]
-        let settings = Dictionary(usual + given) { $1 }
-        let common = own + settings.sorted { $0.key < $1.key }.map { "--set=\($0)=\($1)" }
-        guard let raft = node.raft else { return [server, "standalone"] + common }
-        let peers = nodes.filter { $0.id != node.id }.compactMap { peer in
-            peer.raft.map { "\(peer.id)@\($0)" }
-        }
-        return [
-            server, "cluster", "--node-id=\(node.id)", "--raft-addr=\(raft)",
-            "--peers=\(peers.joined(separator: ","))", "--cluster-name=\(directory.clusterName)",
-        ] + common
-    }
-
     /// The server beside this program, or else the one on the `PATH`.
     private var server: String {
         let name = "chronik-server"
-        guard let own = realpath("/proc/self/exe", nil) else { return name }
-        defer { free(own) }
-        let beside = "\(FileSystem.parent(of: String(cString: own)))/\(name)"
+        guard let own = ChildProcess.ownProgram else { return name }
+        let beside = "\(FileSystem.parent(of: own))/\(name)"
         return context.platform.files.exists(beside) ? beside : name
     }
 }

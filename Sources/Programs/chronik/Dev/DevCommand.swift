@@ -2,6 +2,21 @@ import Arguments
 import Platform
 
 enum DevCommand: Command {
+    private enum Action {
+        case start
+        case request(DevRequest.Action)
+    }
+
+    /// The directory of an action without `--data-dir`.
+    private static let usualDirectory = "data/dev"
+    private static let action = Positional<Action>(
+        .choice([
+            "start": .start, "status": .request(.status), "restart": .request(.restart),
+            "stop": .request(.stop),
+        ]),
+        count: .optional,
+        "What to do with a cluster in the background [none: run one until Ctrl-C]."
+    )
     private static let nodes = Option(
         "--nodes",
         short: "-n",
@@ -11,7 +26,7 @@ enum DevCommand: Command {
     private static let directory = Option(
         "--data-dir",
         .path("DIR"),
-        "Keeps data and logs there for the next run [a temporary directory, removed at the end]."
+        "Keeps data and logs there for the next run [data/dev with start, status, restart and stop; otherwise a temporary directory, removed at the end]."
     )
     private static let ports = ValueKind<UInt16>.integer(1...65_500, "PORT").list
     private static let kafkaPort = Option(
@@ -46,17 +61,73 @@ enum DevCommand: Command {
         "Start a killed node again after this time; on a terminal, Enter does it."
     )
 
+    private static let startOptions: [any Parameter] = [
+        nodes, kafkaPort, adminPort, raftPort, registryPort, httpPort, settings, restart,
+    ]
+
     static let spec = CommandSpec(
         "dev",
-        "Runs a broker or a cluster on this machine until Ctrl-C.",
-        details: "The nodes listen on 127.0.0.1, without TLS or authentication.",
-        parameters: [
-            nodes, directory, kafkaPort, adminPort, raftPort, registryPort, httpPort, settings,
-            restart,
-        ]
+        "Runs a broker or a cluster on this machine, until Ctrl-C or in the background.",
+        details: """
+            The nodes listen on 127.0.0.1, without TLS or authentication unless their settings \
+            ask for it. Node N also reads the file node-N.properties in the data directory, if it \
+            exists. That file may replace the node's listeners, but not its other addresses, its \
+            id or its directory; --set overrides it.
+
+            `start` returns once the nodes are ready, and leaves them running. `status` shows them, \
+            and exits with 1 if one is down. `restart` checks their settings, starts the nodes that \
+            are down, and restarts the others one at a time. `stop` stops them. These three take \
+            only --data-dir, and also reach a cluster that runs in another terminal.
+            """,
+        parameters: [action, nodes, directory] + startOptions.dropFirst(),
+        sections: [.init("Internal options", [BackgroundStart.flag], isHidden: true)]
     )
 
+    /// A command for the cluster in `path`, in backticks, for a message.
+    static func line(_ words: String, in path: String) -> String {
+        guard path != usualDirectory else { return "`chronik dev \(words)`" }
+        let isPlain = path.allSatisfy { $0.isLetter || $0.isNumber || "/._-".contains($0) }
+        let quoted = isPlain ? path : "'" + path.replacing("'", with: "'\\''") + "'"
+        return "`chronik dev \(words) --data-dir \(quoted)`"
+    }
+
     static func run(_ context: CommandContext) async throws {
+        let given = context.arguments[directory]
+        let path = given ?? usualDirectory
+        switch context.arguments.all(action).first {
+        case nil:
+            try await supervise(in: given, .foreground, context)
+        case .start? where context.arguments[BackgroundStart.flag]:
+            try await supervise(in: path, .background, context)
+        case .start?:
+            try await BackgroundStart.run(in: path, context)
+        case .request(let request)?:
+            if let option = startOptions.first(where: { context.arguments.contains($0) }) {
+                throw CommandError.usage(
+                    "chronik dev \(request.rawValue) does not take \(option.spec.name)",
+                    remedy: "leave it out; to change an option, stop the cluster and start it again"
+                )
+            }
+            try await DevRequest.send(request, to: path, context)
+        }
+    }
+
+    private static func supervise(
+        in path: String?,
+        _ mode: DevSupervisor.Mode,
+        _ context: CommandContext
+    ) async throws {
+        // Before the ports are tried, which that cluster would hold.
+        if let path, DevDirectory.isInUse(path, context.platform.files) {
+            throw DevDirectory.inUseError(path)
+        }
+        let nodes = try chooseNodes(context)
+        context.interrupt.handle()
+        let directory = try DevDirectory(given: path, nodes: nodes.count, context)
+        try await DevSupervisor(directory: directory, mode: mode, context: context).run(nodes)
+    }
+
+    private static func chooseNodes(_ context: CommandContext) throws -> [DevNode] {
         let count = context.arguments[nodes] ?? 1
         let kafka = try addresses(kafkaPort, from: 9092, count: count, context)
         let admin = try addresses(adminPort, from: 9644, count: count, context)
@@ -70,37 +141,16 @@ enum DevCommand: Command {
                     + "further apart"
             )
         }
-        context.interrupt.handle()
-        let directory = try DevDirectory(given: context.arguments[directory], nodes: count, context)
-        let cluster = DevCluster(
-            (0..<count).map {
-                DevNode(
-                    id: $0 + 1,
-                    kafka: kafka[$0],
-                    admin: admin[$0],
-                    registry: services.registry[$0],
-                    http: services.http[$0],
-                    raft: count > 1 ? raft[$0] : nil
-                )
-            },
-            in: directory,
-            context
-        )
-        var failure: CommandError?
-        do {
-            try await cluster.start()
-            context.output.print(cluster.summary)
-            context.output.note(
-                "Ready. Ctrl-C stops it" + (directory.isTemporary ? " and deletes its data." : ".")
+        return (0..<count).map {
+            DevNode(
+                id: $0 + 1,
+                kafka: kafka[$0],
+                admin: admin[$0],
+                registry: services.registry[$0],
+                http: services.http[$0],
+                raft: count > 1 ? raft[$0] : nil
             )
-            try await cluster.watch()
-        } catch {
-            failure = error
         }
-        let errors = await cluster.stop()
-        try directory.removeIfTemporary()
-        if let failure { throw failure }
-        guard errors.isEmpty else { throw CommandError(errors.joined(separator: "; ")) }
     }
 
     /// Picks the ports of the registry and of HTTP; a busy default port must not keep a second
@@ -161,7 +211,8 @@ enum DevCommand: Command {
         } catch {
             throw CommandError(
                 "\(error)",
-                remedy: "stop what listens there, or choose another \(option.spec.name)"
+                remedy: "stop what listens there, such as an earlier `chronik dev`, "
+                    + "or choose another \(option.spec.name)"
             )
         }
         return addresses

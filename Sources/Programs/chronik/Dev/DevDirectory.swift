@@ -2,47 +2,76 @@ import Bytes
 import Glibc
 import Platform
 
-/// Where a development cluster keeps its nodes' data and logs, and its identity.
-struct DevDirectory {
+/// Where a development cluster keeps its nodes' data, settings and logs, and its identity.
+final class DevDirectory {
     let path: String
     /// Unique, so that a node of another cluster on this machine is refused.
     let clusterName: String
     let isTemporary: Bool
     private let files: FileSystem
+    private var lock: AnyObject?
 
-    /// Uses a temporary directory if none is given.
+    /// Locks the directory; it is a temporary one if none is given.
     init(given: String?, nodes: Int, _ context: CommandContext) throws {
         files = context.platform.files
         isTemporary = given == nil
         path = try given ?? Self.makeTemporary(in: context.environment["TMPDIR"] ?? "/tmp")
         try files.createDirectory(path)
-        let identity = path + "/dev-cluster"
-        guard files.exists(identity) else {
+        do {
+            lock = try files.lock(Self.lockFile(in: path))
+        } catch {
+            if error.reason == .locked { throw Self.inUseError(path) }
+            throw error
+        }
+        guard let known = try Self.identity(in: path, files) else {
             var generator = context.platform.makeGenerator()
             clusterName = "dev-" + String(generator.next(), radix: 16)
             try files.replaceAtomically(
-                identity,
+                Self.identityFile(in: path),
                 with: ByteSlice(Array("\(clusterName) \(nodes)\n".utf8))
             )
             return
         }
-        let words = String(decoding: try files.readAll(identity, limit: 256).array, as: UTF8.self)
-            .split(whereSeparator: \.isWhitespace)
-        guard words.count == 2, let known = Int(words[1]) else {
-            throw CommandError("\(identity) is damaged", remedy: "use another --data-dir")
-        }
-        guard known == nodes else {
+        guard known.nodes == nodes else {
             throw CommandError.usage(
-                "\(path) holds \(counted(known, "node")), not \(nodes)",
-                remedy: "add -n \(known), or use another --data-dir"
+                "\(path) holds \(counted(known.nodes, "node")), not \(nodes)",
+                remedy: "add -n \(known.nodes), or use another --data-dir"
             )
         }
-        clusterName = String(words[0])
+        clusterName = known.name
     }
+
+    /// `nil` unless a cluster has run in the directory.
+    static func nodeCount(in path: String, _ files: FileSystem) throws(CommandError) -> Int? {
+        try identity(in: path, files)?.nodes
+    }
+
+    /// Whether a cluster runs in the directory.
+    static func isInUse(_ path: String, _ files: FileSystem) -> Bool {
+        guard files.exists(lockFile(in: path)) else { return false }
+        do {
+            _ = try files.lock(lockFile(in: path))
+            return false
+        } catch {
+            return error.reason == .locked
+        }
+    }
+
+    static func inUseError(_ path: String) -> CommandError {
+        CommandError(
+            "a cluster already runs in \(path)",
+            remedy: "run \(DevCommand.line("stop", in: path)) first, or use another --data-dir"
+        )
+    }
+
+    /// The log of a supervisor in the background.
+    var ownLog: String { path + "/dev.log" }
 
     func data(of node: Int) -> String { "\(path)/node-\(node)" }
 
     func log(of node: Int) -> String { data(of: node) + ".log" }
+
+    func settingsFile(of node: Int) -> String { data(of: node) + ".properties" }
 
     /// Why a node ended, as far as its log says.
     func lastLogLine(of node: Int) -> String {
@@ -56,8 +85,33 @@ struct DevDirectory {
         return String(decoding: line, as: UTF8.self)
     }
 
-    func removeIfTemporary() throws(FileError) {
+    /// Unlocks the directory, and removes it if it is temporary.
+    func release() throws(FileError) {
+        lock = nil
         if isTemporary { try files.removeTree(path) }
+    }
+
+    private static func lockFile(in path: String) -> String { path + "/dev.lock" }
+
+    private static func identityFile(in path: String) -> String { path + "/dev-cluster" }
+
+    private static func identity(
+        in path: String,
+        _ files: FileSystem
+    ) throws(CommandError) -> (name: String, nodes: Int)? {
+        let file = identityFile(in: path)
+        guard files.exists(file) else { return nil }
+        let text: String
+        do {
+            text = String(decoding: try files.readAll(file, limit: 256).array, as: UTF8.self)
+        } catch {
+            throw CommandError(error)
+        }
+        let words = text.split(whereSeparator: \.isWhitespace)
+        guard words.count == 2, let nodes = Int(words[1]) else {
+            throw CommandError("\(file) is damaged", remedy: "use another --data-dir")
+        }
+        return (String(words[0]), nodes)
     }
 
     private static func makeTemporary(in parent: String) throws(CommandError) -> String {
