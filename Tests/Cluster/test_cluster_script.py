@@ -1,12 +1,14 @@
 """scripts/cluster starts, shows and stops nodes, and leaves none behind."""
 
 import os
+import pathlib
 import re
+import shutil
 import subprocess
 
 import pytest
 
-from broker import ROOT, SERVER
+from broker import ENVIRONMENT, ROOT, SERVER
 
 SECONDS = 90
 
@@ -44,6 +46,27 @@ def test_three_nodes_take_a_message_and_give_it_back(script):
     assert script("status").returncode == 1
     assert script("start").returncode == 0
     assert script(shell=consume).stdout == "hello\n"
+
+
+def test_a_checkout_needs_only_the_quick_build(tmp_path, needs_namespace):
+    (tmp_path / "scripts").mkdir()
+    for name in ("scripts/cluster", "Makefile"):
+        shutil.copy(ROOT / name, tmp_path / name)
+
+    def script(action):
+        return subprocess.run([tmp_path / "scripts/cluster", action], capture_output=True,
+                              text=True, timeout=SECONDS, env=ENVIRONMENT)
+
+    unbuilt = script("start")
+    assert unbuilt.returncode == 1 and "'make chronik'" in unbuilt.stderr
+    (tmp_path / ".build").mkdir()
+    (tmp_path / ".build/bin").symlink_to(pathlib.Path(SERVER).resolve().parent)
+    try:
+        started = script("start")
+    finally:
+        stopped = script("stop")
+    assert started.returncode == 0, started.stderr
+    assert stopped.stdout.startswith("stopped 3 nodes")
 
 
 def test_what_it_does_not_know_it_explains(script):
