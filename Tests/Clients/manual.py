@@ -26,7 +26,8 @@ NOT_RUN = re.compile(r"<!-- not run: .+ -->$")
 NOT_RUN_COMMANDS = [
     "make run",
     "make test",
-    "make programs",
+    "make chronik",
+    'export PATH="$PWD/.build/bin:$PATH"',
     "make build-sim",
     "chronik dev -n 3",
     "echo hello | chronik produce greetings",
@@ -143,9 +144,9 @@ def sections(need):
             return HTTP
         if "chronik schema " in text:
             return REGISTRY
-        if "scripts/cluster restart" in text:
+        if "chronik dev restart" in text:
             return ROLLING
-        return CLUSTER if "scripts/cluster" in text else BROKER
+        return CLUSTER if "chronik dev start" in text else BROKER
 
     return [section for section, text in commands.items() if need_of(text) == need]
 
@@ -183,11 +184,12 @@ def run(block, folder, replacements):
     pattern = "|".join(map(re.escape, replacements))
     text = re.sub(pattern, lambda match: replacements[match[0]], block.text)
     assert block.language in INTERPRETERS, f"{block.place} cannot be run"
-    environment = ENVIRONMENT
+    path = f"{pathlib.Path(SERVER).resolve().parent}:{ENVIRONMENT['PATH']}"
+    environment = ENVIRONMENT | {"PATH": path}
     if re.search(r"(?:^|[|(] ?)chronik [a-z-]", text, re.M):
         # The command's defaults are the addresses that the examples name.
         environment = Chronik(
-            PATH=f"{pathlib.Path(SERVER).resolve().parent}:{ENVIRONMENT['PATH']}",
+            PATH=path,
             CHRONIK_BROKERS=replacements.get("127.0.0.1:9092", ""),
             CHRONIK_ADMIN=replacements.get("127.0.0.1:9644", ""),
         ).environment
@@ -201,6 +203,12 @@ def run(block, folder, replacements):
     )
     assert done.returncode == 0, f"{block.place} failed:\n{done.stdout}{done.stderr}"
     return done.stdout
+
+
+def stop_clusters(folder):
+    """Stops the clusters that the examples have started in a folder and left running."""
+    for socket in folder.glob("data/*/dev.socket"):
+        Chronik().run("dev", "stop", "--data-dir", socket.parent, timeout=BLOCK_SECONDS)
 
 
 def rows(name, heading=None):

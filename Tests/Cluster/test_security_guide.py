@@ -1,7 +1,5 @@
 """The guide from an open to a secured cluster, run while applications keep producing."""
 
-import pathlib
-import subprocess
 import threading
 
 import pytest
@@ -9,7 +7,6 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AclBinding, AdminClient
 
 import manual
-from broker import ENVIRONMENT, SERVER
 from cluster import SECONDS
 
 TOPIC = "background"
@@ -50,12 +47,12 @@ class Migration:
     """Does what the guide leaves to the owner of an application."""
 
     def __init__(self, folder):
-        self.data = folder / "data/cluster"
+        self.data = folder / "data/secure"
         self.application = None
         self.restarts = 0
 
     def before(self, block):
-        if "scripts/cluster restart" not in block.text:
+        if "chronik dev restart" not in block.text:
             return
         self.restarts += 1
         if self.restarts == 1:
@@ -75,8 +72,6 @@ class Migration:
 
 @pytest.mark.parametrize("section", manual.sections(manual.ROLLING))
 def test_the_guide_secures_a_cluster_without_a_failed_produce(section, tmp_path, needs_namespace):
-    (tmp_path / ".build/release").mkdir(parents=True)
-    (tmp_path / ".build/release/chronik-server").symlink_to(pathlib.Path(SERVER).resolve())
     migration = Migration(tmp_path)
     try:
         manual.run_section(section, tmp_path, {}, migration.before)
@@ -90,10 +85,9 @@ def test_the_guide_secures_a_cluster_without_a_failed_produce(section, tmp_path,
     finally:
         if migration.application:
             migration.application.stopping.set()
-        stop = [tmp_path / "scripts/cluster", "stop"]
-        subprocess.run(stop, env=ENVIRONMENT, check=True, timeout=manual.BLOCK_SECONDS)
+        manual.stop_clusters(tmp_path)
     secrets = [(migration.data / name).read_text().strip().rpartition(":")[2]
                for name in ("raft.secret", "admin.user", "shop.password")]
-    logs = "".join(path.read_text() for path in migration.data.glob("node-*/log"))
+    logs = "".join(path.read_text() for path in migration.data.glob("*.log"))
     assert "User:shop" in logs
     assert not [secret for secret in secrets if secret in logs]
