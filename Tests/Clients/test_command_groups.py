@@ -72,7 +72,7 @@ def test_a_group_is_shown_and_changed_only_once_it_has_stopped(
     assert committed(group) == {0: 0}
     assert "--yes" in chronik.run("group", "delete", group, code=1).stderr
     done = chronik.run("group", "delete", group, "unknown", "--yes", code=1)
-    assert done.stdout.split() == ["GROUP", "STATUS", group, "deleted"]
+    assert done.stdout == f"Deleted group {group}.\n"
     assert "group unknown: GROUP_ID_NOT_FOUND" in done.stderr
     assert committed(group) == {}
 

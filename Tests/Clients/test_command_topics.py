@@ -79,7 +79,7 @@ def test_a_topic_that_fails_does_not_stop_the_others(chronik, admin):
 
     done = chronik.run("topic", "delete", "old", "never", "--yes", code=1)
     assert "topic never: UNKNOWN_TOPIC_OR_PARTITION" in done.stderr
-    assert done.stdout.split() == ["TOPIC", "STATUS", "old", "deleted"]
+    assert done.stdout == "Deleted topic old.\n"
     assert {"old", "new", "never"} & set(partition_counts(admin)) == {"new"}
 
 

@@ -141,7 +141,7 @@ def test_the_plans_of_deleting_a_topic_name_its_table(node):
 def test_a_purge_of_records_ends_by_saying_that_the_table_keeps_its_rows(node):
     node.create_table("private")
     plan = node.admin.run("topic", "truncate", "private", "--before-offset", 1, "--yes").stderr
-    assert "table:private" in plan and "keeps its rows" in plan
+    assert "\n  - The table of private keeps its rows" in plan
     done = node.admin.run("--format", "json", "undo", "purge", "--topic", "private", "--yes")
     assert {one["status"] for one in json.loads(done.stdout)} == {
         "purged, but a table keeps its rows"

@@ -182,13 +182,33 @@ EVENTS = {
 }
 
 
+# How a plan's sentences name one state of each kind, or all of the kind.
+SUBJECTS = {
+    "records": "Topic {0} loses|The newest records of {0} |Records written"
+    "|The changes on the source|Change topic {0}; .* would go",
+    "topic": "Topic {0} exists only here|Changes of topics",
+    "positions": "Group '?{0}'? |Groups read records again",
+    "group-config": r"\S+ of group '{0}' is set|Changes of groups' configurations",
+    "delivery": "Group {0} would skip|Share group '{0}' |Share groups get records again",
+    "producers": "(The epochs of these t|The t|T)ransactional ids|Sequences and transactions",
+    "schemas": "The source's registry lacks|Schemas registered",
+    "acl": "The ACL that .* '{0}' |Grants, denials and revocations",
+    "quota": "The quotas of user '{0}' |Changes of quotas",
+    "user": "User '{0}' |Users and passwords",
+    "delegation-token": "(D|The source's d|This cluster's d)elegation tokens",
+    "client-metrics": "Client metrics subscription '{0}' |Changes of client-metrics subscriptions",
+    "link": "(It was a mirror of|The source's own|This cluster's) link '{0}'"
+    "|Changes of links|The source's own links",
+    "table": "Topic {0} is a table|(The|This cluster's) table of (topic )?{0} |Rows that tables got"
+    "|The source's tables",
+}
+
+
 def names(output, kind, name):
-    """Whether a line has a difference of the kind, about this state or about all of the kind."""
-    return any(
-        name in line or f"{kind}:all" in line
-        for line in output.splitlines()
-        if re.match(rf"\s*{kind}:\S", line) and "cannot be compared" not in line
-    )
+    """Whether a plan states a difference of the kind, about this state or about all of the kind."""
+    sentence = re.compile(f"(  - )?({SUBJECTS[kind].format(re.escape(name))})")
+    lines = output.splitlines()
+    return any(sentence.match(line) and "cannot be compared" not in line for line in lines)
 
 
 def broken_promise(kind, promise, outcome, deadline):

@@ -1,6 +1,5 @@
 """What a standby keeps when its source loses records: by a restore, or by an operator's mistake."""
 
-import re
 import subprocess
 
 import pytest
@@ -191,7 +190,10 @@ def test_records_that_a_standby_cannot_get_back_are_a_named_loss(cluster_factory
     refused = switch(standby, primary, tmp_path, code=1)
     assert "records:orders" in refused.stderr
     done = switch(standby, primary, tmp_path, "--accept", "records:orders")
-    assert re.search(r"orders +promoted +3 ", done.stdout)
+    assert (
+        "Topic orders is promoted. No transaction was aborted. The topic lacks 3 of the source's"
+        in done.stdout
+    )
 
     # The reversed link follows a later deletion, and keeps the only copy of the earlier records.
     standby.chronik.run("topic", "create", "later", "-p", 1)

@@ -41,7 +41,7 @@ def test_a_dead_node_is_decommissioned_from_its_survivors(cluster_factory):
     refused = run(cluster, "cluster decommission 3 --yes", code=1)
     assert "cannot move: only-0 (deleted)" in refused and "purge their topics" in refused
     plan = run(cluster, "cluster elect --dry-run")
-    assert "only (deleted)" in plan and "~" not in plan
+    assert "for only-0 (deleted), whose replicas" in plan and "~" not in plan
     # The purge cannot erase the dead node's disk, and so ends only with its removal.
     run(cluster, "undo purge --topic only --yes --wait 1s", code=1)
     run(cluster, "cluster decommission 3 --yes")

@@ -1,5 +1,7 @@
 """Tables in the console, on a link's mirror, and on a node that has lost its majority."""
 
+import re
+
 import http_cluster
 import tables
 from browser import inspect
@@ -76,14 +78,15 @@ def test_a_link_names_the_sources_table_and_a_mirror_has_its_own(cluster_factory
     def named(*words):
         done = chronik.run("link", *words)
         lines = (done.stdout + done.stderr).splitlines()
-        return [line.split()[0] for line in lines if line.strip().startswith("table:")]
+        found = (re.match(r"  - Topic (\S+) is a table on the source", line) for line in lines)
+        return [one[1] for one in found if one]
 
     creation = ("create", "move", "--from", source.bootstrap)
-    assert named(*creation, "--dry-run") == ["table:orders"]
+    assert named(*creation, "--dry-run") == ["orders"]
     assert "iceberg.mode=value_schema_latest: each cluster" in chronik.run("link", *creation).stdout
     chronik.run("link", "status", "move", "--wait", SECONDS)
     assert chronik.json("table", "list") == []
-    assert named("promote", "move", "--dry-run") == ["table:orders"]
+    assert named("promote", "move", "--dry-run") == ["orders"]
 
     for topic in ["orders", "clicks"]:
         chronik.run("config", "set", "--topic", topic, *KEYS)

@@ -15,6 +15,17 @@ package struct Difference: Sendable, Hashable {
         case repeats
         /// Anything else.
         case differs
+
+        /// The effect as a sentence; `nil` if a difference's detail says all.
+        package var warning: String? {
+            switch self {
+            case .loses: "This can lose data."
+            case .skips: "Consumers can skip records."
+            case .opens: "This can open access."
+            case .repeats: "Consumers can get records again."
+            case .differs: nil
+            }
+        }
     }
 
     /// How the difference is resolved.
@@ -65,6 +76,18 @@ package struct Difference: Sendable, Hashable {
     package var stops: Bool { [.loses, .skips, .opens].contains(effect) }
 
     package var sentence: String { remedy.isEmpty ? detail : "\(detail); \(remedy)" }
+
+    /// A clause about `name` with a capital and a period, for a person.
+    ///
+    /// A first word that is a name or a key keeps its spelling.
+    package static func punctuated(_ clause: String, about name: String) -> String {
+        let first = clause.prefix { $0 != " " && $0 != "," }
+        let isWord =
+            first != name.prefix { $0 != "/" }
+            && first.allSatisfy { $0.isASCII && $0.isLowercase }
+        return (isWord ? clause.prefix(1).uppercased() + String(clause.dropFirst()) : clause)
+            + (clause.hasSuffix(".") ? "" : ".")
+    }
 }
 
 extension Difference {

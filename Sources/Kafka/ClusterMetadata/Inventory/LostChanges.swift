@@ -54,17 +54,26 @@ extension StateKind {
     }
 }
 
+extension Difference {
+    fileprivate var listItem: String {
+        let noun = kind == .records && detail.hasPrefix(name + " ") ? "topic " : ""
+        // A plan's details say what is lost or skipped, but not that access may open.
+        let warning = effect == .opens ? effect.warning : nil
+        return "  - " + Self.punctuated(noun + sentence, about: name)
+            + (warning.map { " " + $0 } ?? "")
+    }
+}
+
 extension [Difference] {
     private static let shownPerKind = 50
 
-    /// One line per difference, grouped by kind, for a plan in text form.
+    /// One item of a list per difference, grouped by kind, for a plan in text form.
     package var lines: [String] {
         StateKind.allCases.flatMap { kind in
             let own = filter { $0.kind == kind }
             let hidden = own.count - Self.shownPerKind
-            return own.prefix(Self.shownPerKind).map {
-                "  \($0.id) (\($0.effect.rawValue)): \($0.sentence)"
-            } + (hidden > 0 ? ["  and \(hidden) more of kind \(kind.rawValue)"] : [])
+            let items = own.prefix(Self.shownPerKind).map(\.listItem)
+            return items + (hidden > 0 ? ["  - There are \(hidden) more like these."] : [])
         }
     }
 }

@@ -53,7 +53,14 @@ struct CreateBackupCommand: Command {
 
     static func run(_ context: CommandContext) async throws {
         let point = try await AdminClient(context).post("admin/cluster/recovery-point")
-        context.output.print(try table(of: [point]))
+        let time = UTCText.iso8601(milliseconds: try point.integer("time_ms"))
+        let (topics, tiered) = (try point.integer("topics"), try point.integer("tiered_topics"))
+        let size = Cell.size(try point.integer("bytes")).text
+        context.output.print(
+            "Took recovery point \(try point.text("id")) at \(time). It has the records of \(tiered)"
+                + " of \(counted(topics, "topic")), \(size) in all.",
+            json: try table(of: [point]).json
+        )
         try noteOmissions(of: point, context.output)
         context.output.note(restoreHint(try point.text("id")))
     }

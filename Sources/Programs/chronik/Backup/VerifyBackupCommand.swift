@@ -43,7 +43,13 @@ struct VerifyBackupCommand: Command {
         }
         let found = Cell(text: "\(defects.count)", json: .array(defects.map(\.json)))
         let row: [Cell] = [.text(id), .integer(objects), .size(bytes), found]
-        context.output.print(Table(["id", "objects", "size", ReleasedKey.errors], rows: [row]))
+        let verdict =
+            defects.isEmpty ? "None is" : "\(defects.count) \(defects.count == 1 ? "is" : "are")"
+        context.output.print(
+            "Read \(counted(objects, "object")) of recovery point \(id), \(Cell.size(bytes).text) in"
+                + " all. \(verdict) missing or damaged.",
+            json: Table(["id", "objects", "size", ReleasedKey.errors], rows: [row]).json
+        )
         guard defects.isEmpty else {
             throw CommandError(
                 "recovery point \(id) has \(counted(defects.count, "missing or damaged object"))",

@@ -1,5 +1,6 @@
 import KafkaClient
 import KafkaMessages
+import Platform
 
 /// Prints the errors of single items as they occur, each error and each remedy once.
 final class FailureReport {
@@ -50,8 +51,17 @@ final class FailureReport {
 }
 
 extension Output {
-    /// Prints what a command changed; in table format, an empty table is omitted.
-    func print(changes: Table) {
-        if format == .json || !changes.rows.isEmpty { print(changes) }
+    /// Prints what a command changed: a sentence for each row, or the table as JSON.
+    func print(changes: Table, sentence: ([Cell]) -> String) {
+        print(changes.rows.map(sentence), json: changes.json)
     }
+
+    /// Prints what a command changed as a table below a sentence; without rows, no text.
+    func print(changes: Table, below sentence: String) {
+        let text = changes.rows.isEmpty ? "" : [sentence].escapedLines + changes.text
+        print(Rendered(text: text, json: changes.json))
+    }
+
+    /// The result of a command that has reported why it changes nothing.
+    func printNoChanges() { print([String](), json: .array([])) }
 }

@@ -66,11 +66,6 @@ struct BalancerCommand: Command {
         )
     }
 
-    private struct Status: Printable {
-        let text: String
-        let json: JSONValue
-    }
-
     private static func show(_ context: CommandContext) async throws {
         let status = try await AdminClient(context).get("admin/cluster/balancer")
         let pinned = try status.list("pinned_topics").compactMap(\.json.stringValue)
@@ -86,7 +81,7 @@ struct BalancerCommand: Command {
                 "recent": try moves(Array(status.list("recent").prefix(10)), as: "started_last"),
             ]
         )
-        context.output.print(Status(text: details.text, json: status.json))
+        context.output.print(Rendered(text: details.text, json: status.json))
     }
 
     private static func nodes(_ nodes: [AdminDocument]) throws -> Table {

@@ -40,6 +40,14 @@ struct SurvivorRow {
         (topicName, name) = (topic + mark, "\(topic)-\(id.partition)\(mark)")
     }
 
+    /// What a plan says about the partition.
+    func sentence(isElected: Bool) -> String {
+        let partition = "\(name), whose replicas are on \(named("node", replicas))"
+        guard let survivor else { return "Elect nobody for \(partition): \(message)" }
+        return
+            "\(isElected ? "Elect" : "Do not elect") node \(survivor) for \(partition): \(message)"
+    }
+
     /// Elects the survivor; the node refuses if the plan has become worse since it was shown.
     func elect(_ admin: AdminClient, _ context: CommandContext) async throws {
         guard let survivor else { throw CommandError("\(name): \(message)") }
@@ -84,14 +92,12 @@ struct ElectCommand: Command {
                 .integer($0.survivor), .bool(isElected($0)), .text($0.message),
             ]
         }
-        let plan = Plan(
+        let summary =
             "Elect a survivor for \(elected.count) of \(counted(found.count, "partition")) without a majority; "
-                + "\(elected.count { !$0.isComplete }) may lose acknowledged records.",
-            steps: Table(
-                ["topic", "partition", "replicas", "survivor", "elect", "outcome"],
-                rows: rows
-            )
-        )
+            + "\(elected.count { !$0.isComplete }) may lose acknowledged records."
+        let columns = ["topic", "partition", "replicas", "survivor", "elect", "outcome"]
+        let plan = Plan(summary, steps: Table(columns, rows: rows))
+            .worded(as: [summary] + found.map { listItem($0.sentence(isElected: isElected($0))) })
         if !found.isEmpty { guard try await plan.confirm(context) else { return } }
         for row in elected { try await row.elect(admin, context) }
         context.output.print(

@@ -99,9 +99,10 @@ enum ConfigUpdate {
     /// The JSON is a list of the changed keys, so each of them carries the warnings, if any.
     private struct Outcome: Printable {
         let table: Table
+        let sentences: [String]
         let warnings: [String]
 
-        var text: String { table.text }
+        var text: String { sentences.escapedLines }
 
         var json: JSONValue {
             guard !warnings.isEmpty else { return table.json }
@@ -124,6 +125,43 @@ enum ConfigUpdate {
             from: entries.last { $0.key == change.key }?.value,
             to: resource.value(after: change, in: entries)
         )
+    }
+
+    /// A value as a sentence names it.
+    private static func spoken(_ value: String?, of key: String, isHidden: Bool) -> String {
+        guard let value else { return isHidden ? "hidden" : "unset" }
+        return value.isEmpty ? "empty" : ConfigUnits.spoken(value.wireText, of: key)
+    }
+
+    private static func spoken(_ key: String, in entries: [ConfigEntry]) -> String {
+        let entry = entries.last { $0.key == key }
+        return spoken(entry?.value, of: key, isHidden: entry?.isHidden == true)
+    }
+
+    private static func isSecret(_ key: String) -> Bool {
+        ListenerStoreKey(key)?.key.isHidden == true
+    }
+
+    /// The plan's items for the keys that its summary does not state.
+    private static func items(of changes: [ConfigChange], _ entries: [ConfigEntry]) -> [String] {
+        changes.filter { !ConfigEffect.states($0.key) }.map { key, value in
+            let new = value.map { spoken(isSecret(key) ? nil : $0, of: key, isHidden: true) }
+            return listItem(
+                "\(key) becomes \(new ?? "the default"), was \(spoken(key, in: entries))"
+            )
+        }
+    }
+
+    private static func outcome(
+        of key: String,
+        from before: [ConfigEntry],
+        to after: [ConfigEntry]
+    ) -> String {
+        guard after.last(where: { $0.key == key })?.isHidden != true else {
+            return "The change of \(key) is accepted; the broker hides its value."
+        }
+        let (old, new) = (spoken(key, in: before), spoken(key, in: after))
+        return old == new ? "\(key) is \(new), as before." : "\(key) is \(new) now, and was \(old)."
     }
 
     static func run(_ changes: [ConfigChange], _ context: CommandContext) async throws {
@@ -159,17 +197,17 @@ enum ConfigUpdate {
                 .compactMap(\.self).map {
                     " " + $0
                 }
-            let plan = Plan(
+            var plan = Plan(
                 "Change \(resource)" + (effect.deletes ? "; this can delete records." : ".")
                     + effect.text + warnings.joined(),
                 steps: table {
                     guard let value = $0.value else { return Cell(text: "(default)", json: .null) }
-                    return .text(
-                        ListenerStoreKey($0.key)?.key.isHidden == true ? "[hidden]" : value
-                    )
+                    return .text(isSecret($0.key) ? "[hidden]" : value)
                 },
                 differences: effect.differences
             )
+            plan = plan.worded(as: [plan.summary] + items(of: changes, entries))
+            if case .topic = resource { plan = plan.omitting { $0.kind == .records } }
             if needsPlan || effect.deletes {
                 guard try await plan.confirm(context) else { return }
                 isConfirmed = true
@@ -189,7 +227,8 @@ enum ConfigUpdate {
         }
         let warnings = await resource.warnings(context, cluster)
         let result = table { change in .name(new.first { $0.key == change.key }?.value) }
-        context.output.print(Outcome(table: result, warnings: warnings))
+        let sentences = changes.map { outcome(of: $0.key, from: entries, to: new) }
+        context.output.print(Outcome(table: result, sentences: sentences, warnings: warnings))
         for warning in warnings { context.output.warn(warning) }
         if !context.target.isChronik, !pending(in: new).isEmpty {
             context.output.warn(

@@ -21,7 +21,7 @@ struct ConfigEffect {
         _ entries: [ConfigEntry],
         _ client: BatchClient
     ) async {
-        for change in changes where change.key.hasSuffix(".ms") || change.key.hasSuffix(".bytes") {
+        for change in changes where Self.states(change.key) {
             let old = entries.first { $0.key == change.key }?.value
             let new = resource.value(after: change, in: entries)
             text += " \(ConfigUnits.change(of: change.key, from: old, to: new))."
@@ -40,6 +40,9 @@ struct ConfigEffect {
         text += hint.sentence
         differences = await DeletedState(Self.offsets(in: plan)).differences(client)
     }
+
+    /// Whether ``text`` states the key's old and new value, in their units.
+    static func states(_ key: String) -> Bool { key.hasSuffix(".ms") || key.hasSuffix(".bytes") }
 
     /// `hint` has no plan, so its sentence never says that an undo is possible.
     private mutating func estimate(

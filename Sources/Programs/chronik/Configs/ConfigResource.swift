@@ -20,9 +20,12 @@ struct ConfigEntry {
     let source: String
     /// The value of the next layer, if the broker gives that in the same unit.
     let fallback: String?
+    /// A broker sends no value for a password.
+    let isHidden: Bool
 
     init(_ entry: DescribeConfigsResponse.DescribeConfigsResourceResult) {
         (key, value) = (entry.name, entry.value)
+        isHidden = entry.isSensitive
         source = Self.sources[entry.configSource] ?? "unknown"
         let next = entry.synonyms.first { $0.source != entry.configSource }
         fallback = next?.name.hasSuffix(entry.name) == true ? next?.value : nil

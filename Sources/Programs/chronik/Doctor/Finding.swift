@@ -29,10 +29,10 @@ struct Findings: Printable {
 
     var text: String {
         let lines = all.flatMap { finding in
-            [[finding.status.rawValue, finding.check, finding.detail]]
-                + (finding.remedy.map { [["", "", "remedy: \($0)"]] } ?? [])
+            [[finding.status.rawValue, "\(finding.check): \(finding.detail)"]]
+                + (finding.remedy.map { [["", "remedy: \($0)"]] } ?? [])
         }
-        return Table.aligned([["STATUS", "CHECK", "DETAIL"]] + lines, [false, false, false])
+        return Table.aligned(lines, [false, false])
     }
 
     var json: JSONValue {

@@ -14,17 +14,20 @@ enum GroupDelete: Command {
 
     static func run(_ context: CommandContext) async throws {
         try await BatchClient.run(context) { client in
-            let (idle, steps, warning) = try await idleGroups(
+            let (idle, steps, contents, warning) = try await idleGroups(
                 context.arguments.all(ids).distinct,
                 client
             )
-            guard !idle.isEmpty else { return context.output.print(changes: Table([])) }
+            guard !idle.isEmpty else { return context.output.printNoChanges() }
             let summary = "Delete \(counted(idle.count, "group")) with all committed offsets."
             let undo = await UndoHint(for: .offsets(groups: idle.map(\.wireText)), context)
-            guard try await Plan(summary + warning + undo.sentence, steps: steps).confirm(context)
-            else {
-                return
+            let effect = warning + undo.sentence
+            var plan = Plan(summary + effect, steps: steps)
+            if idle.count == 1 {
+                let deletion = "Delete group \(idle[0].wireText), which has \(contents[0])."
+                plan = plan.worded(as: [deletion + effect])
             }
+            guard try await plan.confirm(context) else { return }
             let results = try await client.ask(about: idle, .coordinator(.group, \.self)) {
                 var request = DeleteGroupsRequest()
                 request.groupsNames = $0
@@ -37,7 +40,9 @@ enum GroupDelete: Command {
             let rows = client.failures.values(of: idle, in: results).map {
                 [Cell.name($0.key), "deleted"]
             }
-            context.output.print(changes: Table(["group", "status"], rows: rows))
+            context.output.print(changes: Table(["group", "status"], rows: rows)) {
+                "Deleted group \($0[0].text)."
+            }
             if !rows.isEmpty { await undo.print() }
         }
     }
@@ -46,7 +51,7 @@ enum GroupDelete: Command {
     private static func idleGroups(
         _ ids: [String],
         _ client: BatchClient
-    ) async throws -> (ids: [String], steps: Table, warning: String) {
+    ) async throws -> (ids: [String], steps: Table, contents: [String], warning: String) {
         let queries = GroupQueries(client: client)
         let idle = client.failures.values(of: ids, in: try await queries.describe(ids))
             .map(\.value).filter { client.failures.passes($0.requireInactive) }
@@ -61,6 +66,12 @@ enum GroupDelete: Command {
             ]
         }
         let warning = found.flatMap(\.value.shares.values).lockWarning
-        return (found.map(\.key), Table(["group", "offsets", "topics"], rows: rows), warning)
+        let contents = found.map { _, positions -> String in
+            let topics = positions.offsets.keys.byTopic.map(\.name.wireText)
+            return counted(positions.offsets.count, "committed offset")
+                + (topics.isEmpty ? "" : " in " + named("topic", topics))
+        }
+        let steps = Table(["group", "offsets", "topics"], rows: rows)
+        return (found.map(\.key), steps, contents, warning)
     }
 }

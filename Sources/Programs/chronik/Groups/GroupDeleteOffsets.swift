@@ -63,7 +63,10 @@ enum GroupDeleteOffsets: Command {
             let rows = client.failures.values(of: partitions, in: results).map {
                 row($0.key) + ["deleted"]
             }
-            context.output.print(changes: Table(columns + ["status"], rows: rows))
+            context.output.print(changes: Table(columns + ["status"], rows: rows)) {
+                "Deleted the offset of group \(id.wireText) in \($0[0].text)-\($0[1].text)"
+                    + ($0[2].json.integerValue.map { ", which was \($0)." } ?? ".")
+            }
             if !rows.isEmpty { await undo.print() }
         }
     }

@@ -72,7 +72,7 @@ enum GroupRequeue: Command {
         let survey = try await requeue.survey(requeue.progress(in: topic.partitions))
         guard !survey.letters.isEmpty || survey.unusable > 0 else {
             client.context.output.note("Topic \(topic.name) has no new letters of this group.")
-            return client.context.output.print(changes: Table([]))
+            return client.context.output.printNoChanges()
         }
         try await carryOut(
             survey.letters,
@@ -120,7 +120,9 @@ enum GroupRequeue: Command {
             "Send \(counted(total, "dead letter")) of group \(context.arguments[id].wireText) from "
             + "\(topic) back; every group on their topics will see them as new records."
             + (unusable > 0 ? " \(unusable) more cannot be sent back." : "")
-        guard try await Plan(summary, steps: table(counts)).confirm(context) else { return }
+        let items = shares(counts).map { listItem("Send \($0)") }
+        let plan = Plan(summary, steps: table(counts)).worded(as: [summary] + items)
+        guard try await plan.confirm(context) else { return }
         context.interrupt.handle()
         defer { report(requeue.outcome, client) }
         try await send()
@@ -164,7 +166,7 @@ enum GroupRequeue: Command {
                 )
             )
         }
-        output.print(changes: table(outcome.sent))
+        output.print(shares(outcome.sent).map { "Sent \($0)." }, json: table(outcome.sent).json)
     }
 
     private static func deadLetters(of group: String, _ client: BatchClient) async throws -> String
@@ -179,6 +181,13 @@ enum GroupRequeue: Command {
             )
         }
         return topic
+    }
+
+    /// As in `2 letters back to topic emails`.
+    private static func shares(_ counts: [String: Int]) -> [String] {
+        counts.sorted { $0.key < $1.key }.map {
+            "\(counted($0.value, "letter")) back to topic \($0.key.wireText)"
+        }
     }
 
     private static func table(_ counts: [String: Int]) -> Table {

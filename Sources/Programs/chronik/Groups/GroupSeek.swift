@@ -90,7 +90,10 @@ enum GroupSeek: Command {
                 ]
             }
             let columns = ["topic", "partition", "offset", "lag", "status"]
-            context.output.print(changes: Table(columns, rows: rows))
+            context.output.print(changes: Table(columns, rows: rows)) {
+                "Group \(id.wireText) is at offset \($0[2].text) of \($0[0].text)-\($0[1].text),"
+                    + " with a lag of \($0[3].text)."
+            }
             if !rows.isEmpty { await undo?.print() }
         }
     }

@@ -19,6 +19,22 @@ struct Differences: Printable {
         fileprivate func text(_ name: String) -> String { json[name]?.stringValue ?? "" }
     }
 
+    /// What a difference means for a cut-over, in the order of the text.
+    private enum Verdict: CaseIterable {
+        case stops, waits, accepted, passes, listed
+
+        var heading: String {
+            switch self {
+            case .stops: "These differences stop a cut-over:"
+            case .waits:
+                "These differences stop a cut-over until the link has caught up, or the source's clients have stopped:"
+            case .accepted: "You have accepted these differences:"
+            case .passes: "These differences do not stop a cut-over:"
+            case .listed: "These differences remain:"
+            }
+        }
+    }
+
     static let accept = Option<String>(
         "--accept",
         .name("ID"),
@@ -91,11 +107,12 @@ struct Differences: Printable {
         let obstacles = obstacles
         guard !obstacles.isEmpty else { return nil }
         let message = "\(outcome): \(abridged(obstacles.map(\.detail), separator: "; "))"
-        let final = obstacles.filter { $0.resolution == .failover }.map(\.id).distinct
-        guard final.isEmpty else {
+        let final = obstacles.count { $0.resolution == .failover }
+        guard final == 0 else {
             return CommandError(
                 message,
-                remedy: "\(abridged(final)) cannot be accepted; follow the remedies above"
+                remedy:
+                    "\(counted(final, "difference")) cannot be accepted; follow the remedies above"
             )
         }
         let options = obstacles.map(\.id).distinct.map { "--accept \(Self.shellWord($0))" }
@@ -144,7 +161,7 @@ struct Differences: Printable {
 
     /// The result of a command that has shown the differences with its plan; only JSON repeats them.
     func added(to result: some Printable) -> some Printable {
-        Combined(text: result.text, json: below(result).json)
+        Rendered(text: result.text, json: below(result).json)
     }
 
     private func isAccepted(_ entry: Entry) -> Bool {
@@ -153,20 +170,38 @@ struct Differences: Printable {
 
     var json: JSONValue { isCompared || !all.isEmpty ? .array(all.map(\.json)) : .null }
 
-    /// The differences that stop a cut-over come first, and each remedy is on a line of its own.
+    /// A list for each verdict, with the differences that stop a cut-over first.
     var text: String {
-        guard !all.isEmpty else { return "" }
-        let lines = (all.filter(\.stops) + all.filter { !$0.stops }).flatMap { entry in
-            [[entry.id, entry.text("effect"), verdict(on: entry), entry.detail]]
-                + (entry.remedy.map { [["", "", "", "remedy: \($0)"]] } ?? [])
+        let lists = Verdict.allCases.flatMap { verdict -> [String] in
+            let entries = (all.filter(\.stops) + all.filter { !$0.stops })
+                .filter { self.verdict(on: $0) == verdict }
+            return entries.isEmpty ? [] : [verdict.heading] + entries.flatMap(lines)
         }
-        let heading = ["DIFFERENCE", "EFFECT", "CUT-OVER", "DETAIL"]
-        return Table.aligned([heading] + lines, heading.map { _ in false })
+        return lists.escapedLines
     }
 
-    private func verdict(on entry: Entry) -> String {
-        guard entry.stops, !areOnlyListed else { return "passes" }
-        return isAccepted(entry) ? "accepted" : entry.resolution == .waiting ? "waits" : "stops"
+    private func lines(of entry: Entry) -> [String] {
+        // The effect of a later release is shown by its name.
+        let effect = entry.text("effect")
+        let warning =
+            Difference.Effect(rawValue: effect).map(\.warning) ?? "Its effect is '\(effect)'."
+        let detail = Difference.punctuated(entry.detail, about: entry.name)
+        var lines = [listItem(detail + (warning.map { " " + $0 } ?? ""))]
+        if let remedy = entry.remedy { lines.append("    remedy: \(remedy)") }
+        guard verdict(on: entry) == .stops else { return lines }
+        let option = "--accept \(Self.shellWord(entry.id))"
+        let isFinal = entry.resolution == .failover
+        return lines + [
+            "    "
+                + (isFinal
+                    ? "It cannot be accepted." : "A cut-over with \(option) goes on despite it.")
+        ]
+    }
+
+    private func verdict(on entry: Entry) -> Verdict {
+        guard !areOnlyListed else { return .listed }
+        guard entry.stops else { return .passes }
+        return isAccepted(entry) ? .accepted : entry.resolution == .waiting ? .waits : .stops
     }
 
     /// A result whose JSON is an object, with the differences below it or in its field `differences`.
@@ -177,11 +212,7 @@ struct Differences: Printable {
 
     /// For a result that places the differences in its JSON itself.
     func below(_ result: String, json: JSONValue) -> some Printable {
-        Combined(text: [result, text].filter { !$0.isEmpty }.joined(separator: "\n"), json: json)
+        Rendered(text: [result, text].filter { !$0.isEmpty }.joined(separator: "\n"), json: json)
     }
 
-    private struct Combined: Printable {
-        let text: String
-        let json: JSONValue
-    }
 }

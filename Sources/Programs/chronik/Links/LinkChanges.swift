@@ -151,7 +151,12 @@ enum LinkCreate: Command {
         )
         // The link already exists, so a failed comparison is ignored here and shows in its status.
         let compared = (try? await client.post("compare").json) ?? .null
-        context.output.print(Differences(in: compared).lasting.below(details))
+        let creation =
+            "Created link \(client.name), which mirrors \(counted(topics.count, "topic")) of cluster \(source)."
+        let text = [creation].escapedLines + (topics.isEmpty ? "" : table.text)
+        context.output.print(
+            Differences(in: compared).lasting.below(Rendered(text: text, json: details.json))
+        )
         if topics.isEmpty {
             context.output.warn("the source shows no topic that matches; later ones will follow")
         }
@@ -187,11 +192,13 @@ enum LinkCreate: Command {
         guard !context.arguments[Plan.dryRun] else {
             return context.output.print(Plan("Leave link \(link.name) as it is.", steps: Table([])))
         }
+        let details = Details([
+            "link": .text(link.name), "source_cluster_id": .text(link.sourceClusterID),
+            "status": "exists", "differs": differences.names,
+        ])
         context.output.print(
-            Details([
-                "link": .text(link.name), "source_cluster_id": .text(link.sourceClusterID),
-                "status": "exists", "differs": differences.names,
-            ])
+            differences.sentence(about: "Link \(link.name) from cluster \(link.sourceClusterID)"),
+            json: details.json
         )
     }
 }
@@ -274,11 +281,13 @@ enum LinkDelete: Command {
                 remedy: "promote these topics, or pause the link and delete them"
             )
         }
-        let plan = Plan(
+        let summary =
             "Delete link \(link.name). Promoted topics stay, but can no longer be verified, copied "
-                + "back or switched.",
-            steps: Table(["topic"], rows: link.topics.map { [.text($0.name)] })
-        )
+            + "back or switched."
+        let names = link.topics.map(\.name)
+        let items = names.isEmpty ? [] : [listItem("It has promoted " + named("topic", names))]
+        let plan = Plan(summary, steps: Table(["topic"], rows: names.map { [.text($0)] }))
+            .worded(as: [summary] + items)
         guard try await plan.confirm(context) else { return }
         try await client.post("delete")
         context.output.print(

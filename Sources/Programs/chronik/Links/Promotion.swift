@@ -88,7 +88,11 @@ final class Promotion {
             differences.areOnlyListed = true
             differences.warn(context.output)
             let steps = sequel?.steps ?? Table(["topic"], rows: selected.map { [.text($0.name)] })
-            let plan = Plan(sequel?.summary ?? "The topics are promoted already.", steps: steps)
+            var plan = Plan(sequel?.summary ?? "The topics are promoted already.", steps: steps)
+            if sequel == nil {
+                let topics = named("topic", selected.map(\.name))
+                plan = plan.worded(as: ["The link has promoted \(topics) already."])
+            }
             return try await differences.confirm(plan, context)
         }
         try await fence?.check(pending)
@@ -386,7 +390,8 @@ final class Promotion {
 
     func printReport(of topics: [LinkView.Topic]) {
         let left = kind == .planned ? differences.lasting : differences
-        context.output.print(left.added(to: Self.report(of: topics)))
+        let report = Rendered(lines: topics.flatMap(Self.lines), json: Self.report(of: topics).json)
+        context.output.print(left.added(to: report))
     }
 
     /// Fails if an undo at the source has brought records back during the last step.
@@ -414,6 +419,28 @@ final class Promotion {
             "the topics are promoted, but the source has since taken records in \(abridged(names.map(\.name)))",
             remedy: "stop its producers, and read those records there; they are not here"
         )
+    }
+
+    private static func lines(of topic: LinkView.Topic) -> [String] {
+        let lost = topic.promotion?["lost"]?.integerValue.map {
+            "The topic lacks \($0 == 0 ? "none" : $0.description) of the source's offsets."
+        }
+        let count = topic.promotion?["aborted_count"]?.integerValue.map {
+            $0 == 0 ? "No transaction was aborted." : "That aborted \(counted($0, "transaction"))."
+        }
+        let outcome = [
+            "Topic \(topic.name) is \(topic.state).",
+            count ?? "It is unknown how many transactions were aborted.",
+            lost ?? "It is unknown how many of the source's offsets the topic lacks.",
+        ].joined(separator: " ")
+        let aborted = (topic.promotion?["aborted"]?.arrayValue ?? []).map { one -> String in
+            let number = { (name: String) in one[name]?.integerValue?.description ?? "unknown" }
+            return listItem(
+                "The transaction of producer \(number("producer_id")) in \(topic.name)-\(number("partition")),"
+                    + " from offset \(number("first_offset")) on, is aborted"
+            )
+        }
+        return [outcome] + aborted
     }
 
     private static func report(of topics: [LinkView.Topic]) -> Details {

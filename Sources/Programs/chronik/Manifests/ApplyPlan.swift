@@ -26,6 +26,7 @@ struct ApplyPlan {
     var plan: Plan {
         let summary = "Change \(extent), in this order." + pruning
         return Plan(summary, steps: Step.table(steps), differences: differences)
+            .worded(as: [summary] + Step.lines(steps))
     }
 
     /// Changes nothing.

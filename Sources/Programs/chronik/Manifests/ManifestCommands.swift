@@ -76,7 +76,10 @@ enum DiffCommand: Command {
             throw CommandError(error.message, remedy: error.remedy, exitCode: .comparisonFailed)
         }
         comparison.printNotes(on: context.output)
-        context.output.print(changes: Step.table(comparison.steps))
+        context.output.print(
+            comparison.steps.flatMap(\.sentences),
+            json: Step.table(comparison.steps).json
+        )
         if !comparison.steps.isEmpty { throw CommandError(nil) }
     }
 }

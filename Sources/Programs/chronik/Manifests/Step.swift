@@ -1,6 +1,7 @@
 import ClusterMetadata
 import KafkaClient
 import KafkaWire
+import Platform
 import Security
 
 /// One change of one resource, which the cluster makes as a whole or not at all.
@@ -109,6 +110,48 @@ struct Step {
             }
         }
         return table
+    }
+
+    /// A list for a person, with each warning below its step.
+    static func lines(_ steps: [Step]) -> [String] {
+        steps.flatMap { step -> [String] in
+            step.sentences.map(listItem) + (step.warning.map { ["    " + $0] } ?? [])
+        }
+    }
+
+    /// A sentence for each changed field, or one for a new topic.
+    var sentences: [String] {
+        func sentence(_ key: String, _ old: String?, _ new: String?) -> String {
+            let (from, to) = (old.map { spoken($0, of: key) }, new.map { spoken($0, of: key) })
+            guard let to else { return "Unset \(key) of \(resource), which is \(from ?? "unset")." }
+            guard let from else { return "Set \(key) of \(resource) to \(to)." }
+            return "Change \(key) of \(resource) from \(from) to \(to)."
+        }
+        switch change {
+        case .createTopic(let new):
+            let partitions = new.partitions.map { counted($0, "partition") }
+            let replicas = new.replicas.map { "a replication factor of \($0)" }
+            let layout = [
+                partitions ?? "the default number of partitions",
+                replicas ?? "the default replication factor",
+            ]
+            let keys = new.config.sorted { $0.key < $1.key }.map { "\($0)=\($1.wireText)" }
+            return ["Create \(resource) with \(andList(layout + keys))."]
+        case .addPartitions(let total):
+            let from = old.partitions.map { " from \($0)" } ?? ""
+            return ["Raise the partitions of \(resource)\(from) to \(total)."]
+        case .configure(let changes): return changes.map { sentence($0, old.config[$0], $1) }
+        case .deleteTopic: return ["Delete \(resource)."]
+        case .setQuotas(let changes):
+            return changes.map { sentence($0.rawValue, old.quotas[$0]?.plainText, $1?.plainText) }
+        case .addAcl(let acl): return ["Add an ACL for \(resource): \(acl.sentence)."]
+        case .removeAcl(let acl): return ["Remove an ACL of \(resource): \(acl.sentence)."]
+        case .setPassword: return ["Set the password of \(resource)."]
+        }
+    }
+
+    private func spoken(_ value: String, of key: String) -> String {
+        value.isEmpty ? "empty" : ConfigUnits.spoken(value.wireText, of: key)
     }
 
     private typealias Row = (action: String, field: String?, old: String?, new: String?)

@@ -9,6 +9,12 @@ struct DifferingSetting {
 extension [DifferingSetting] {
     var names: Cell { .list(map { .name($0.name) }) }
 
+    /// The result for a person; `subject` begins the sentence.
+    func sentence(about subject: String) -> String {
+        "\(subject) exists already"
+            + (isEmpty ? "." : ", and differs in \(andList(map(\.name))).")
+    }
+
     func warn(about subject: String, remedy: String, _ output: Output) {
         guard !isEmpty else { return }
         let parts = map { "\($0.name) is \($0.present ?? "not set"), not \($0.wanted)" }

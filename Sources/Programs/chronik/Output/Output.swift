@@ -34,6 +34,9 @@ final class Output: Sendable {
         write(Array((line + "\n").utf8))
     }
 
+    /// Lines for people, or `json` for programs.
+    func print(_ lines: [String], json: JSONValue) { print(Rendered(lines: lines, json: json)) }
+
     /// Writes bytes unchanged, for records; the caller escapes them if a terminal shows them.
     func write(_ bytes: [UInt8]) {
         endProgress()

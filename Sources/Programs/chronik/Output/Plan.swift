@@ -16,15 +16,35 @@ struct Plan: Printable {
     /// The state that the command would not carry over.
     let differences: [Difference]
 
+    /// The lines that a person reads in place of the summary and the steps, which JSON keeps.
+    private var prose: [String]?
+    /// The differences that the text lists.
+    private var listed: [Difference]
+
     init(_ summary: String, steps: Table, differences: [Difference] = []) {
         self.summary = summary
         self.steps = steps
         self.differences = differences
+        listed = differences
+    }
+
+    /// The same plan, whose text has these lines in place of the summary and the table.
+    func worded(as lines: [String]) -> Plan {
+        var plan = self
+        plan.prose = lines
+        return plan
+    }
+
+    /// The same plan, whose text omits the differences that its other lines state already.
+    func omitting(where isStated: (Difference) -> Bool) -> Plan {
+        var plan = self
+        plan.listed.removeAll(where: isStated)
+        return plan
     }
 
     var text: String {
-        TerminalText.escaped(summary) + "\n" + (steps.rows.isEmpty ? "" : steps.text)
-            + differences.lines.map { TerminalText.escaped($0.wireText) + "\n" }.joined()
+        let table = prose == nil && !steps.rows.isEmpty ? steps.text : ""
+        return ((prose ?? [summary]) + listed.lines.map(\.wireText)).escapedLines + table
     }
 
     var json: JSONValue {

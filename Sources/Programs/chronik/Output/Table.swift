@@ -59,6 +59,17 @@ protocol Printable {
     var json: JSONValue { get }
 }
 
+/// A result whose text and JSON are made separately.
+struct Rendered: Printable {
+    /// Escaped already.
+    let text: String
+    let json: JSONValue
+}
+
+extension Rendered {
+    init(lines: [String], json: JSONValue) { self.init(text: lines.escapedLines, json: json) }
+}
+
 /// Aligned columns, or an array of objects; a column `log_end` is headed `LOG-END`.
 struct Table: Printable, Sendable {
     let columns: [String]
@@ -135,7 +146,14 @@ struct Details: Printable, Sendable {
             fields.map { [Table.heading($0.name), $0.value.text] },
             [false, false]
         )
-        let blocks = [head] + tables.filter { !$0.table.rows.isEmpty }.map(\.table.text)
+        let blocks =
+            [head] + tables.filter { !$0.table.rows.isEmpty }.map { Self.text(of: $0.table) }
         return blocks.filter { !$0.isEmpty }.joined(separator: "\n")
+    }
+
+    /// A single column holds messages, so its name begins each line instead of heading them.
+    private static func text(of table: Table) -> String {
+        guard table.columns.count == 1 else { return table.text }
+        return table.rows.map { "\(table.columns[0]): \($0[0].text)" }.escapedLines
     }
 }

@@ -227,6 +227,7 @@ enum SchemaDelete: Command {
         }
         let live = Set(try await registry.liveVersions(of: subject))
         var steps = Table(["version", "id", "deleted", "referenced_by"])
+        var items: [String] = []
         for version in versions {
             let schema = try await registry.schema(.subject(subject, version: version))
             let users = try await registry.find([
@@ -236,6 +237,13 @@ enum SchemaDelete: Command {
                 .integer(version), .integer(schema.id), .bool(!live.contains(version)),
                 .list((users?.arrayValue ?? []).map { .integer($0.integerValue) }),
             ])
+            let referrers = (users?.arrayValue ?? []).compactMap(\.integerValue)
+            let facts: [String?] = [
+                schema.id.map { "has the id \($0)" } ?? "has an unknown id",
+                live.contains(version) ? nil : "is soft-deleted",
+                referrers.isEmpty ? nil : "is referenced by " + named("schema", referrers),
+            ]
+            items.append(listItem("Version \(version) \(andList(facts.compactMap(\.self)))"))
         }
         let what = "\(counted(versions.count, "version")) of \(subject)"
         let summary =
@@ -243,7 +251,8 @@ enum SchemaDelete: Command {
             ? "Delete \(what) for good: records with these ids can no longer be decoded, "
                 + "unless another subject has the same schema."
             : "Soft-delete \(what); records with these ids can still be decoded."
-        guard try await Plan(summary, steps: steps).confirm(context) else { return }
+        let plan = Plan(summary, steps: steps).worded(as: [summary] + items)
+        guard try await plan.confirm(context) else { return }
         guard try await chosen() == versions else {
             throw CommandError(
                 "nothing was changed: the versions of \(subject) are no longer those of the plan",

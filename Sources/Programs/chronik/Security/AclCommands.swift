@@ -113,7 +113,10 @@ enum AclGrant: Command {
                 return context.output.print(Plan(summary, steps: AclList.table(new)))
             }
             let created = try await create(acls, with: client)
-            context.output.print(changes: AclList.table(created))
+            context.output.print(
+                changes: AclList.table(created),
+                below: "The cluster has these ACLs now:"
+            )
         }
     }
 
@@ -160,7 +163,10 @@ enum AclRevoke: Command {
             let plan = Plan("Delete \(counted(acls.count, "ACL")).", steps: AclList.table(acls))
             guard try await plan.confirm(context) else { return }
             let deleted = try await delete(acls, with: client)
-            context.output.print(changes: AclList.table(deleted))
+            context.output.print(
+                changes: AclList.table(deleted),
+                below: "Deleted \(counted(deleted.count, "ACL")):"
+            )
         }
     }
 

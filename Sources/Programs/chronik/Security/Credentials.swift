@@ -13,6 +13,12 @@ struct Credentials {
         .list(mechanisms.map { .text($0.sasl.rawValue) })
     }
 
+    /// As in `a password for SCRAM-SHA-256`.
+    static func passwords(for mechanisms: [ScramMechanism]) -> String {
+        mechanisms.isEmpty
+            ? "no password" : "a password for " + andList(mechanisms.map(\.sasl.rawValue))
+    }
+
     static func unknown(_ user: String) -> CommandError {
         CommandError("there is no user \(user.wireText)", remedy: "see `chronik user list`")
     }
@@ -53,7 +59,15 @@ struct Credentials {
         defer {
             var details = Details(["user": .name(user), "mechanisms": Self.cell(changed)])
             if let generated { details.fields.append(("password", .text(generated))) }
-            if generated != nil || !changed.isEmpty { context.output.print(details) }
+            // Scripts copy a generated password from its own line.
+            if generated != nil {
+                context.output.print(details)
+            } else if !changed.isEmpty {
+                context.output.print(
+                    "Gave user \(user.wireText) \(Self.passwords(for: changed)).",
+                    json: details.json
+                )
+            }
         }
         for mechanism in mechanisms {
             let salt = random.bytes(Scram.saltBytes)

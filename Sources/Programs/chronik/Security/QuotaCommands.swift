@@ -118,7 +118,20 @@ struct QuotaEntity: Hashable {
         } until: { quotas in
             changes.allSatisfy { quotas[$0.key] == $0.value }
         }
-        context.output.print(Self.table([self: quotas]))
+        context.output.print(sentence(on: quotas), json: Self.table([self: quotas]).json)
+    }
+
+    private func sentence(on quotas: [QuotaKey: Double]) -> String {
+        let parts = Self.types.compactMap { type -> String? in
+            guard let name = names[type] else { return nil }
+            return name.map { "\(type) \($0.wireText)" } ?? "the default \(type)"
+        }
+        let subject = parts.joined(separator: " with ")
+        let values = QuotaKey.listed.filter { quotas[$0] != nil }.map {
+            "\($0.rawValue) is \($0.cell(quotas[$0]).text)"
+        }
+        return values.isEmpty
+            ? "No quota is set for \(subject)." : "For \(subject), \(andList(values))."
     }
 
     /// In JSON the default is not a string, since any string can be a name.

@@ -76,8 +76,7 @@ enum TokenRenew: Command {
         (request.hmac, request.renewPeriodMs) = (token.hmac, Int64(context.arguments[period] ?? -1))
         let response = try await cluster.send(request)
         try checkDelegation(response.errorCode, "renewing the token")
-        let expiry = Cell.time(milliseconds: response.expiryTimestampMs)
-        context.output.print(Details(["id": .name(token.tokenId), "expires": expiry]))
+        context.output.print(expiry(of: token, at: response.expiryTimestampMs))
     }
 }
 
@@ -94,18 +93,37 @@ enum TokenExpire: Command {
         let token = try await cluster.delegationToken(context.arguments[TokenRenew.id])
         let period = context.arguments[period]
         let time = period.map { "in \(TimeUnit.milliseconds.text($0)) at the latest" } ?? "now"
+        let owner = Cell.principal(token.principalType, token.principalName).text
+        let (issued, end) = (
+            UTCText.iso8601(milliseconds: token.issueTimestamp),
+            UTCText.iso8601(milliseconds: token.expiryTimestamp)
+        )
         let plan = Plan("End this token and its sessions \(time).", steps: Table(tokens: [token]))
+            .worded(as: [
+                "End token \(token.tokenId.wireText) and its sessions \(time).",
+                listItem(
+                    "It logs in as \(owner), was issued at \(issued), and would expire at \(end)"
+                ),
+            ])
         guard try await plan.confirm(context) else { return }
         var request = ExpireDelegationTokenRequest()
         (request.hmac, request.expiryTimePeriodMs) = (token.hmac, Int64(period ?? -1))
         let response = try await cluster.send(request)
         try ClientError.check(response.errorCode, "expiring the token")
-        let expiry = Cell.time(milliseconds: response.expiryTimestampMs)
-        context.output.print(Details(["id": .name(token.tokenId), "expires": expiry]))
+        context.output.print(expiry(of: token, at: response.expiryTimestampMs))
     }
 }
 
 private typealias DescribedToken = DescribeDelegationTokenResponse.DescribedDelegationToken
+
+/// The result of a change of a token's expiry.
+private func expiry(of token: DescribedToken, at milliseconds: Int64) -> Rendered {
+    let time = Cell.time(milliseconds: milliseconds)
+    return Rendered(
+        lines: ["Token \(token.tokenId.wireText) is valid until \(time.text)."],
+        json: Details(["id": .name(token.tokenId), "expires": time]).json
+    )
+}
 
 extension ClusterClient {
     fileprivate func delegationTokens() async throws(ClientError) -> [DescribedToken] {

@@ -43,11 +43,10 @@ enum UserCreate: Command {
                         "change the password with `chronik user set-password`, or add --if-not-exists"
                 )
             }
+            let held = Credentials.cell(mechanisms)
             context.output.print(
-                Details([
-                    "user": .name(name), "mechanisms": Credentials.cell(mechanisms),
-                    "status": "exists",
-                ])
+                "User \(name.wireText) exists already, with \(Credentials.passwords(for: mechanisms)).",
+                json: Details(["user": .name(name), "mechanisms": held, "status": "exists"]).json
             )
             context.output.note("The user keeps its password, which was not compared.")
             // An interrupted run leaves such a user.
@@ -96,13 +95,13 @@ enum UserDelete: Command {
                 client.failures.add(Credentials.unknown(name))
             }
             let known = names.filter { all[$0] != nil }
-            guard !known.isEmpty else { return context.output.print(changes: Table([])) }
+            guard !known.isEmpty else { return context.output.printNoChanges() }
             let steps = known.map { [Cell.name($0), Credentials.cell(all[$0] ?? [])] }
-            let plan = Plan(
-                "Delete \(counted(known.count, "user")); ACLs and quotas stay."
-                    + (try await warning(about: known, context, client.cluster)),
-                steps: Table(["user", "mechanisms"], rows: steps)
-            )
+            let risk = try await warning(about: known, context, client.cluster)
+            let summary = "Delete \(counted(known.count, "user")); ACLs and quotas stay." + risk
+            let users = named("user", known.map(\.wireText))
+            let plan = Plan(summary, steps: Table(["user", "mechanisms"], rows: steps))
+                .worded(as: ["Delete \(users); ACLs and quotas stay." + risk])
             guard try await plan.confirm(context) else { return }
             var failed: Set<String> = []
             for mechanism in ScramMechanism.allCases {
@@ -111,7 +110,9 @@ enum UserDelete: Command {
                 failed.formUnion(Set(holders).subtracting(deleted))
             }
             let rows = known.filter { !failed.contains($0) }.map { [Cell.name($0), "deleted"] }
-            context.output.print(changes: Table(["user", "status"], rows: rows))
+            context.output.print(changes: Table(["user", "status"], rows: rows)) {
+                "Deleted user \($0[0].text)."
+            }
         }
     }
 

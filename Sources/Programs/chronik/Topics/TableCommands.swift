@@ -140,14 +140,16 @@ enum TableDelete: Command {
         }
         let planned = try await post(confirming: nil)
         let warnings = try planned.list("warnings").compactMap(\.json.stringValue)
-        let steps = try planned.list("details").map { [Cell.text($0.json.stringValue)] }
-        let plan = Plan(
-            ([try planned.text("summary")] + warnings).joined(separator: " "),
-            steps: Table(["detail"], rows: steps)
-        )
+        let details = try planned.list("details").compactMap(\.json.stringValue)
+        let summary = ([try planned.text("summary")] + warnings).joined(separator: " ")
+        let plan = Plan(summary, steps: Table(["detail"], rows: details.map { [.text($0)] }))
+            .worded(as: [summary] + details.map(listItem))
         guard try await plan.confirm(context) else { return }
         let done = try await post(confirming: try planned.text("plan_id"))
-        context.output.print(Table(["topic", "status"], rows: [[.text(topic), "table deleted"]]))
+        context.output.print(
+            "Deleted the table of topic \(topic).",
+            json: Table(["topic", "status"], rows: [[.text(topic), "table deleted"]]).json
+        )
         let until = Cell.time(milliseconds: done.json["undo_until_ms"]?.integerValue).text
         context.output.note(
             done.json["undo"]?.stringValue.map { "To undo, until \(until): \($0)" }

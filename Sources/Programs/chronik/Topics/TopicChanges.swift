@@ -80,17 +80,23 @@ enum TopicCreate: Command {
             )
             var (singles, pairs): ([String], [String]) = ([], [])
             var warnings: [String] = []
+            var lines: [String] = []
             for name in names {
                 if mayExist, results[name]?.error?.code == .topicAlreadyExists {
                     table.append([
                         .name(name), .none, .none, "exists", differences[name]?.names ?? .none,
                     ])
+                    lines.append(
+                        (differences[name] ?? []).sentence(about: "Topic \(name.wireText)")
+                    )
                 } else if let topic = client.failures.value(of: results[name]) {
                     let row: [Cell] = [
                         .name(name), .known(topic.numPartitions), .known(topic.replicationFactor),
                         isDryRun ? "new" : "created",
                     ]
                     table.append(row + (mayExist ? [.list([])] : []))
+                    let verb = isDryRun ? "Create" : "Created"
+                    lines.append("\(verb) topic \(name.wireText)\(Self.layout(of: topic)).")
                     if topic.replicationFactor == 1 { singles.append(name) }
                     if topic.replicationFactor == 2 { pairs.append(name) }
                     func value(_ key: String) -> String? {
@@ -113,11 +119,20 @@ enum TopicCreate: Command {
             }
             guard !isDryRun else {
                 let summary = (["Create the new topics."] + warnings).joined(separator: " ")
-                return context.output.print(Plan(summary, steps: table))
+                return context.output.print(
+                    Plan(summary, steps: table).worded(as: lines + warnings)
+                )
             }
             for warning in warnings { context.output.warn(warning) }
-            context.output.print(changes: table)
+            context.output.print(lines, json: table.json)
         }
+    }
+
+    /// Empty if the broker does not report it.
+    private static func layout(of topic: CreateTopicsResponse.CreatableTopicResult) -> String {
+        guard topic.numPartitions >= 0, topic.replicationFactor >= 0 else { return "" }
+        return " with \(counted(topic.numPartitions, "partition"))"
+            + " and a replication factor of \(topic.replicationFactor)"
     }
 }
 
@@ -142,7 +157,7 @@ enum TopicDelete: Command {
                 client.failures.add($0)
             }
             .filter { client.failures.passes($0.requireUserTopic) }
-            guard !topics.isEmpty else { return context.output.print(changes: Table([])) }
+            guard !topics.isEmpty else { return context.output.printNoChanges() }
             let sizes = await queries.sizes(of: topics)
             let steps = topics.map { topic -> [Cell] in
                 [
@@ -152,12 +167,18 @@ enum TopicDelete: Command {
             }
             let loss = await LossQueries(client: client).ofDeleting(topics)
             let undo = await UndoHint(for: .topics(topics.map(\.name)), context)
-            let plan = Plan(
-                "Delete \(counted(topics.count, "topic")) with all records." + loss.records.text
-                    + undo.sentence,
+            let effect = loss.records.text + undo.sentence
+            var plan = Plan(
+                "Delete \(counted(topics.count, "topic")) with all records." + effect,
                 steps: Table(["topic", "partitions", "size"], rows: steps),
                 differences: loss.differences
             )
+            if topics.count == 1, let topic = topics.first {
+                let partitions = counted(topic.replicaSets.count, "partition")
+                let size = topic.size(in: sizes).map { Cell.size($0).text } ?? "an unknown size"
+                let deletion = "Delete topic \(topic.name), which has \(partitions) and \(size)."
+                plan = plan.worded(as: [deletion + effect]).omitting { $0.kind == .records }
+            }
             guard try await plan.confirm(context) else { return }
             let names = Dictionary(topics.map { ($0.id, $0.name) }) { $1 }
             let ids = topics.map(\.id)
@@ -178,7 +199,9 @@ enum TopicDelete: Command {
             let rows = client.failures.values(of: ids, in: results).map {
                 [Cell.name($1), "deleted"]
             }
-            context.output.print(changes: Table(["topic", "status"], rows: rows))
+            context.output.print(changes: Table(["topic", "status"], rows: rows)) {
+                "Deleted topic \($0[0].text)."
+            }
             if !rows.isEmpty { await undo.print() }
         }
     }
@@ -211,12 +234,15 @@ enum TopicAddPartitions: Command {
                     remedy: "give a larger --total; partitions cannot be removed"
                 )
             }
-            func report(_ status: Cell) {
+            func report(_ status: Cell, _ time: String) {
                 let row: [Cell] = [.name(topic.name), .integer(total), status]
-                context.output.print(Table(["topic", "partitions", "status"], rows: [row]))
+                context.output.print(
+                    "Topic \(topic.name) has \(counted(total, "partition")) \(time).",
+                    json: Table(["topic", "partitions", "status"], rows: [row]).json
+                )
             }
             guard total > count else {
-                guard context.arguments[Plan.dryRun] else { return report("unchanged") }
+                guard context.arguments[Plan.dryRun] else { return report("unchanged", "already") }
                 let summary = "Add no partition: the topic has \(count) already."
                 return context.output.print(Plan(summary, steps: Table([])))
             }
@@ -224,10 +250,12 @@ enum TopicAddPartitions: Command {
                 ["topic", "old_partitions", "partitions"],
                 rows: [[.name(topic.name), .integer(count), .integer(total)]]
             )
-            let summary =
-                "Add \(counted(Int(total) - count, "partition")). This cannot be undone, and producers will send "
-                + "existing keys to other partitions."
-            guard try await Plan(summary, steps: change).confirm(context) else { return }
+            let addition = "Add \(counted(Int(total) - count, "partition"))"
+            let warning =
+                " This cannot be undone, and producers will send existing keys to other partitions."
+            let plan = Plan(addition + "." + warning, steps: change)
+                .worded(as: ["\(addition) to topic \(topic.name), which has \(count)." + warning])
+            guard try await plan.confirm(context) else { return }
             let results = try await client.ask(about: [topic.name], .to(.controller)) { _ in
                 CreatePartitionsRequest(
                     topic: topic.name,
@@ -238,7 +266,7 @@ enum TopicAddPartitions: Command {
                 response.results.map { .init($0.name, (), $0, "topic \($0.name)") }
             }
             try results[topic.name]?.get()
-            report("added")
+            report("added", "now")
         }
     }
 }

@@ -1,4 +1,5 @@
 import Arguments
+import ClusterMetadata
 import KafkaClient
 import KafkaMessages
 import KafkaProtocol
@@ -47,10 +48,12 @@ enum TopicTruncate: Command {
                 truncation.plan.summary + undo.sentence,
                 steps: truncation.plan.steps,
                 differences: await DeletedState(truncation.deleted).differences(client)
-            )
+            ).omitting { $0.kind == .records }
             guard try await plan.confirm(context) else { return }
             let rows = try await delete(before: truncation.newStarts, with: client)
-            context.output.print(changes: Table(["topic", "partition", "start"], rows: rows))
+            context.output.print(changes: Table(["topic", "partition", "start"], rows: rows)) {
+                "Partition \($0[0].text)-\($0[1].text) starts at offset \($0[2].text) now."
+            }
             if !rows.isEmpty { await undo.print() }
         }
     }

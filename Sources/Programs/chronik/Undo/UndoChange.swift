@@ -59,22 +59,38 @@ struct UndoChange {
         let remaining = (begun.json["remaining"]?.arrayValue ?? []).compactMap(\.stringValue)
         let purged: Cell = remaining.isEmpty ? "purged" : "purged, but a table keeps its rows"
         let status: Cell = kind == .restore ? "undone" : purged
-        context.output.print(Table(["act", "status"], rows: ids.map { [.text($0), status] }))
+        let rest = remaining.isEmpty ? "" : ", but a table keeps its rows"
+        context.output.print(
+            kind == .restore ? "The undo is done." : "The purge is done\(rest).",
+            json: Table(["act", "status"], rows: ids.map { [.text($0), status] }).json
+        )
         for sentence in remaining { context.output.warn(sentence) }
     }
 
     private static func plan(_ response: AdminDocument) throws -> Plan {
-        var steps = Table(["kind", "detail"])
         let differences = (response.json["differences"]?.arrayValue ?? []).compactMap(
             Difference.init(json:)
         )
-        for (list, kind) in [("details", "step"), ("warnings", "warning"), ("missing", "missing")] {
-            for line in try response.list(list)
-            where !differences.contains(where: { $0.detail == line.json.stringValue }) {
-                steps.append([.text(kind), .text(line.json.stringValue)])
-            }
+        func lines(_ list: String) throws -> [String] {
+            try response.texts(list).filter { line in !differences.contains { $0.detail == line } }
         }
-        return Plan(try response.text("summary"), steps: steps, differences: differences)
+        let (details, warnings) = (try lines("details"), try lines("warnings"))
+        // The node's differences have every loss, unless this release cannot read one of them.
+        let missing = try lines("missing")
+        var steps = Table(["kind", "detail"])
+        for (kind, list) in [("step", details), ("warning", warnings), ("missing", missing)] {
+            for line in list { steps.append([.text(kind), .text(line)]) }
+        }
+        let summary = try response.text("summary")
+        var prose = [summary] + details.map(listItem) + warnings.map { listItem("Warning: " + $0) }
+        prose += differences.filter { $0.effect != .loses }.lines
+        if case let lost = missing.map(listItem) + differences.filter({ $0.effect == .loses }).lines,
+            !lost.isEmpty
+        {
+            prose += ["The following cannot return, or cannot be checked:"] + lost
+        }
+        return Plan(summary, steps: steps, differences: differences)
+            .worded(as: prose).omitting { _ in true }
     }
 
     /// An act that is being undone or purged leaves the list only when that is done.
