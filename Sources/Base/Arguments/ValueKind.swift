@@ -90,8 +90,10 @@ extension ValueKind where Value == Int {
             ByteSize.parse($0).flatMap { range.contains($0) ? $0 : nil }
         }
     }
+}
 
-    /// A duration such as `30s`, in milliseconds; a number without a unit is in `bare`.
+extension ValueKind where Value == Milliseconds {
+    /// A duration such as `30s`; a number without a unit is in `bare`.
     ///
     /// The default range, ten years, still fits an `Int64` of nanoseconds.
     package static func duration(
@@ -101,7 +103,7 @@ extension ValueKind where Value == Int {
         let unit = TimeUnit.milliseconds
         let bounds = "\(unit.text(range.lowerBound)) to \(unit.text(range.upperBound))"
         return Self("TIME", expected: "a duration such as 5ms or 30s, \(bounds)") {
-            bare.milliseconds(in: $0).flatMap { range.contains($0) ? $0 : nil }
+            bare.milliseconds(in: $0).flatMap { range.contains($0) ? Milliseconds($0) : nil }
         }
     }
 }

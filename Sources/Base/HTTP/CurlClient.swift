@@ -9,7 +9,7 @@ package final class CurlClient: HTTPClient, @unchecked Sendable {
     package struct Options {
         /// The name of the client's thread.
         let name: String
-        let timeoutMilliseconds: Int
+        let timeoutMilliseconds: Milliseconds
         /// A PEM file of certificate authorities that are trusted instead of the system's.
         let authorityFile: String?
         /// The setting that names that file, for errors.
@@ -17,7 +17,7 @@ package final class CurlClient: HTTPClient, @unchecked Sendable {
 
         package init(
             name: String,
-            timeoutMilliseconds: Int,
+            timeoutMilliseconds: Milliseconds,
             authorityFile: String?,
             authoritySetting: String
         ) {

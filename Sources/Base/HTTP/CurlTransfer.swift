@@ -84,7 +84,7 @@ final class CurlTransfer {
     }
 
     private func setConnection(_ options: CurlClient.Options) -> [CURLcode] {
-        let timeout = options.timeoutMilliseconds
+        let timeout = Int(options.timeoutMilliseconds.rawValue)
         let bytes = request.body.count + min(request.maxResponseBytes, 1 << 30)
         let total = timeout + bytes / Self.slowestBytesPerSecond * 1000
         var results = [

@@ -54,27 +54,43 @@ extension Layout where Value: Sendable {
 ///
 /// Adding a distance to a point gives a point, and subtracting two points gives a distance.
 @usableFromInline
-package protocol TypedPoint: TypedInteger where RawValue == Int64 {}
+package protocol TypedPoint: TypedInteger where RawValue == Int64 {
+    associatedtype Distance
+
+    static func distance(ofLength length: Int64) -> Distance
+    static func length(of distance: Distance) -> Int64
+}
+
+extension TypedPoint where Distance == Int64 {
+    @inlinable package static func distance(ofLength length: Int64) -> Int64 { length }
+    @inlinable package static func length(of distance: Int64) -> Int64 { distance }
+}
+
+extension TypedPoint where Distance: TypedDuration {
+    @inlinable package static func distance(ofLength length: Int64) -> Distance { Distance(length) }
+    @inlinable package static func length(of distance: Distance) -> Int64 { distance.rawValue }
+}
 
 extension TypedPoint {
-    @inlinable package static func + (point: Self, distance: Int64) -> Self {
-        Self(point.rawValue + distance)
+    @inlinable package static func + (point: Self, distance: Distance) -> Self {
+        Self(point.rawValue + length(of: distance))
     }
 
-    @inlinable package static func - (point: Self, distance: Int64) -> Self {
-        Self(point.rawValue - distance)
+    @inlinable package static func - (point: Self, distance: Distance) -> Self {
+        Self(point.rawValue - length(of: distance))
     }
 
     // Disfavored, so that the literal in `point - 1` is a distance.
-    @inlinable @_disfavoredOverload package static func - (later: Self, earlier: Self) -> Int64 {
-        later.rawValue - earlier.rawValue
+    @inlinable @_disfavoredOverload
+    package static func - (later: Self, earlier: Self) -> Distance {
+        distance(ofLength: later.rawValue - earlier.rawValue)
     }
 
-    @inlinable package static func += (point: inout Self, distance: Int64) {
+    @inlinable package static func += (point: inout Self, distance: Distance) {
         point = point + distance
     }
 
-    @inlinable package static func -= (point: inout Self, distance: Int64) {
+    @inlinable package static func -= (point: inout Self, distance: Distance) {
         point = point - distance
     }
 }

@@ -15,32 +15,32 @@ package enum TopicCompression: Sendable, Equatable {
 /// The settings of a topic whose `cleanup.policy` has `compact`.
 package struct TopicCompaction: Sendable, Equatable {
     package var minDirtyRatio: Double
-    package var minLagMilliseconds: Int64
-    package var maxLagMilliseconds: Int64
-    package var deleteRetentionMilliseconds: Int64
+    package var minLagMilliseconds: Milliseconds
+    package var maxLagMilliseconds: Milliseconds
+    package var deleteRetentionMilliseconds: Milliseconds
     /// Whether the policy has `delete` too.
     package var alsoDeletes: Bool
 }
 
 /// The limits by which one node trims its follower replicas; -1 means no limit.
 package struct OwnRetention: Sendable, Equatable {
-    package let milliseconds: Int64
+    package let milliseconds: Milliseconds
     package let bytes: Int64
 }
 
 /// A topic's configuration after merging its overrides, the broker's settings and the defaults.
 package struct EffectiveTopicConfiguration: Sendable, Equatable {
-    package var retentionMilliseconds: Int64
+    package var retentionMilliseconds: Milliseconds
     package var retentionBytes: Int64
     /// Set where this node's own limits keep less than the cluster's.
     package var ownRetention: OwnRetention?
     package var segmentBytes: Int
-    package var segmentMilliseconds: Int64
+    package var segmentMilliseconds: Milliseconds
     package var indexIntervalBytes: Int
     package var maxMessageBytes: Int
     package var usesLogAppendTime: Bool
-    package var timestampBeforeMaxMilliseconds: Int64
-    package var timestampAfterMaxMilliseconds: Int64
+    package var timestampBeforeMaxMilliseconds: Milliseconds
+    package var timestampAfterMaxMilliseconds: Milliseconds
     package var indexBytes: Int
     package var minInSyncReplicas: Int
     package var compression: TopicCompression
@@ -66,28 +66,29 @@ package struct EffectiveTopicConfiguration: Sendable, Equatable {
 
     package init(_ lookup: (TopicConfigurationKey) -> String) {
         func long(_ key: TopicConfigurationKey) -> Int64 { Int64(lookup(key)) ?? -1 }
+        func duration(_ key: TopicConfigurationKey) -> Milliseconds { Milliseconds(long(key)) }
         let policies = lookup(Keys.cleanupPolicy).split(separator: ",")
         let deletes = policies.contains("delete")
         if policies.contains("compact") {
             compaction = TopicCompaction(
                 minDirtyRatio: Double(lookup(Keys.minDirtyRatio)) ?? 1,
-                minLagMilliseconds: long(Keys.minCompactionLag),
-                maxLagMilliseconds: long(Keys.maxCompactionLag),
-                deleteRetentionMilliseconds: long(Keys.deleteRetention),
+                minLagMilliseconds: duration(Keys.minCompactionLag),
+                maxLagMilliseconds: duration(Keys.maxCompactionLag),
+                deleteRetentionMilliseconds: duration(Keys.deleteRetention),
                 alsoDeletes: deletes
             )
         }
         // The active segment is not compacted, so it must close within the longest lag.
         let maxLag = compaction?.maxLagMilliseconds ?? .max
-        retentionMilliseconds = deletes ? long(Keys.retentionMilliseconds) : -1
+        retentionMilliseconds = deletes ? duration(Keys.retentionMilliseconds) : -1
         retentionBytes = deletes ? long(Keys.retentionBytes) : -1
         segmentBytes = Int(lookup(Keys.internalSegmentBytes)) ?? Int(long(Keys.segmentBytes))
-        segmentMilliseconds = min(long(Keys.segmentMilliseconds), maxLag)
+        segmentMilliseconds = min(duration(Keys.segmentMilliseconds), maxLag)
         indexIntervalBytes = Int(long(Keys.indexIntervalBytes))
         maxMessageBytes = Int(long(Keys.maxMessageBytes))
         usesLogAppendTime = lookup(Keys.timestampType) == "LogAppendTime"
-        timestampBeforeMaxMilliseconds = long(Keys.timestampBeforeMax)
-        timestampAfterMaxMilliseconds = long(Keys.timestampAfterMax)
+        timestampBeforeMaxMilliseconds = duration(Keys.timestampBeforeMax)
+        timestampAfterMaxMilliseconds = duration(Keys.timestampAfterMax)
         indexBytes = Int(long(Keys.indexBytes))
         minInSyncReplicas = Int(long(Keys.minInSyncReplicas))
         tiering = TopicTiering(lookup)
@@ -109,12 +110,12 @@ package struct EffectiveTopicConfiguration: Sendable, Equatable {
     ///
     /// The node may keep more than the cluster, and choose how dirty a log gets before it is compacted.
     mutating func restrict(to cluster: Self) {
-        func longer(_ own: Int64, _ other: Int64) -> Int64 {
-            min(own, other) < 0 ? -1 : max(own, other)
-        }
         let own = OwnRetention(milliseconds: retentionMilliseconds, bytes: retentionBytes)
-        retentionMilliseconds = longer(own.milliseconds, cluster.retentionMilliseconds)
-        retentionBytes = longer(own.bytes, cluster.retentionBytes)
+        retentionMilliseconds = RetentionLimits.higher(
+            own.milliseconds,
+            cluster.retentionMilliseconds
+        )
+        retentionBytes = RetentionLimits.higher(own.bytes, cluster.retentionBytes)
         if cluster.compaction?.alsoDeletes != false,
             max(-1, own.milliseconds) != retentionMilliseconds
                 || max(-1, own.bytes) != retentionBytes

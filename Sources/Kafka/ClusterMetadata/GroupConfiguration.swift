@@ -1,4 +1,5 @@
 import KafkaProtocol
+import Platform
 import ServerDefaults
 
 /// The overrides of one consumer group, in milliseconds; `nil` leaves the node's setting in force.
@@ -37,14 +38,14 @@ package struct GroupTimers: Sendable, Equatable {
 package struct ShareGroupConfiguration: Sendable, Equatable {
     package var start: ShareStart
     package var readsCommitted: Bool
-    package var lockDurationMs: Int64
+    package var lockDurationMs: Milliseconds
     package var deliveryLimit: Int
     package var maxRecordLocks: Int
     package var allowsRenewal: Bool
-    package var retryBackoffMs: Int64
+    package var retryBackoffMs: Milliseconds
     /// At least ``retryBackoffMs``.
-    package var retryBackoffMaxMs: Int64
-    package var deliveryDelayMs: Int64
+    package var retryBackoffMaxMs: Milliseconds
+    package var deliveryDelayMs: Milliseconds
     package var deliveryTimeHeader: String?
     package var ordersByKey: Bool
     package var deadLetterTopic: String?
@@ -53,7 +54,7 @@ package struct ShareGroupConfiguration: Sendable, Equatable {
     /// off.
     package var copiesExpiredJobs: Bool
     /// How long beyond a topic's retention its log is kept for the group's unsettled records.
-    package var retentionExtensionMs: Int64
+    package var retentionExtensionMs: Milliseconds
 
     /// Whether retention and compaction wait for the group; false with Kafka's defaults.
     package var usesQueueSettings: Bool {
@@ -176,7 +177,9 @@ extension ConfigurationLookup {
         return text.isEmpty ? nil : text
     }
 
-    fileprivate func number<Number: FixedWidthInteger>(_ key: GroupConfigurationKey) -> Number {
+    fileprivate func number<Number: LosslessStringConvertible & ExpressibleByIntegerLiteral>(
+        _ key: GroupConfigurationKey
+    ) -> Number {
         Number(value(of: key.definition)) ?? Number(key.definition.defaultValue) ?? 0
     }
 }

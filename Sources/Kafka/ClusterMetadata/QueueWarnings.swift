@@ -1,5 +1,6 @@
 import KafkaProtocol
 import KafkaWire
+import Platform
 
 /// A way in which the configuration of a share group loses jobs, or discloses them.
 package struct QueueWarning: Sendable, Hashable {
@@ -166,7 +167,7 @@ private struct QueueRules {
     }
 
     /// The maximum age of an unsettled job, and another setting that raises it; `nil` if unlimited.
-    private func bound(in source: EffectiveTopicConfiguration) -> (Int64, remedy: String)? {
+    private func bound(in source: EffectiveTopicConfiguration) -> (Milliseconds, remedy: String)? {
         let extra = queue.retentionExtensionMs
         if source.retentionBytes >= 0 || source.compaction != nil { return (extra, "") }
         guard source.retentionMilliseconds >= 0 else { return nil }
@@ -175,7 +176,7 @@ private struct QueueRules {
     }
 
     /// The time until the last attempt: the delivery delay plus all back-offs.
-    private var lastAttemptMs: Int64 {
+    private var lastAttemptMs: Milliseconds {
         var (total, backoff) = (queue.deliveryDelayMs, queue.retryBackoffMs)
         for _ in 1..<max(1, queue.deliveryLimit) {
             total += backoff

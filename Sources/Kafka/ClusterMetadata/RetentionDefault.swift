@@ -1,3 +1,5 @@
+import Platform
+
 /// A setting that decides what is deleted; the raw values are stored.
 ///
 /// The cluster uses the value of a majority of its nodes, so that a node that lacks the setting
@@ -59,8 +61,9 @@ package enum RetentionDefault: UInt8, CaseIterable, Sendable {
     }
 
     /// The value of ``offsets``: minutes, or milliseconds with their unit if those are not whole.
-    package static func offsetsValue(milliseconds: Int64) -> String {
-        milliseconds % 60_000 == 0 ? "\(milliseconds / 60_000)" : "\(milliseconds)ms"
+    package static func offsetsValue(milliseconds: Milliseconds) -> String {
+        milliseconds.rawValue % 60_000 == 0
+            ? "\(milliseconds.divided(by: 60_000))" : "\(milliseconds)ms"
     }
 
     /// A numeric value, in milliseconds if it is a time; `.max` stands for no limit.
@@ -93,9 +96,9 @@ package enum RetentionDefault: UInt8, CaseIterable, Sendable {
 }
 
 extension MetadataImage {
-    /// How long the offsets of an empty group are kept, in milliseconds; `nil` while each node uses
+    /// How long the offsets of an empty group are kept; `nil` while each node uses
     /// its own setting.
-    package var offsetsRetention: Int64? {
-        clusterValue(of: .offsets).map(RetentionDefault.offsets.limit)
+    package var offsetsRetention: Milliseconds? {
+        clusterValue(of: .offsets).map { Milliseconds(RetentionDefault.offsets.limit($0)) }
     }
 }

@@ -10,7 +10,7 @@ package enum SchemasTopic {
     package static let key = "schema.registry.enable"
     /// The minimum time that tombstones are kept; a reader that was away for nearly as long starts
     /// over.
-    package static let tombstoneMilliseconds: Int64 = 86_400_000
+    package static let tombstoneMilliseconds: Milliseconds = 86_400_000
 
     package static let refusal =
         "'\(name)' belongs to the schema registry; use its API, or unset schema.registry.addr on"

@@ -1,4 +1,5 @@
 import KafkaProtocol
+import Platform
 
 /// Where a share group starts in a partition.
 package enum ShareStart: Sendable, Hashable {
@@ -6,7 +7,7 @@ package enum ShareStart: Sendable, Hashable {
     case earliest
     case offset(Offset)
     /// At the first record that is at most this old.
-    case duration(milliseconds: Int64)
+    case duration(milliseconds: Milliseconds)
 
     /// Parses a value of `share.auto.offset.reset`.
     init?(offsetReset text: String) {
@@ -23,12 +24,12 @@ package enum ShareStart: Sendable, Hashable {
     }
 
     /// Parses ISO 8601's `PnDTnHnMn.nS`, of which any part but one may be missing.
-    private static func milliseconds(of duration: String) -> Int64? {
+    private static func milliseconds(of duration: String) -> Milliseconds? {
         guard duration.hasPrefix("P"), duration != "P", !duration.hasSuffix("T") else { return nil }
         var rest = duration.dropFirst()
-        var total: Int64 = 0
+        var total: Milliseconds = 0
         func isDigit(_ character: Character) -> Bool { character.isASCII && character.isNumber }
-        func take(_ unit: Character, _ milliseconds: Int64) {
+        func take(_ unit: Character, _ milliseconds: Milliseconds) {
             let digits = rest.prefix(while: isDigit)
             var tail = rest.dropFirst(digits.count)
             var fraction = ""
@@ -38,7 +39,7 @@ package enum ShareStart: Sendable, Hashable {
             }
             // Ten digits of each unit cannot overflow the sum.
             guard tail.first == unit, digits.count <= 10, let count = Int64(digits) else { return }
-            total += count * milliseconds + (Int64((fraction + "000").prefix(3)) ?? 0)
+            total += count * milliseconds + Milliseconds(Int64((fraction + "000").prefix(3)) ?? 0)
             rest = tail.dropFirst()
         }
         take("D", 86_400_000)

@@ -1,21 +1,30 @@
 import Bytes
 import KafkaProtocol
+import Platform
 
 /// How much of a partition is kept; -1 means no limit.
 package struct RetentionLimits: Sendable, Equatable, BinaryCodable {
+    /// A size or a duration.
+    package typealias Bound = Comparable & ExpressibleByIntegerLiteral
+
     package static let unlimited = Self(bytes: -1, milliseconds: -1)
 
     package let bytes: Int64
-    package let milliseconds: Int64
+    package let milliseconds: Milliseconds
 
     /// Every negative value becomes -1.
-    package init(bytes: Int64, milliseconds: Int64) {
+    package init(bytes: Int64, milliseconds: Milliseconds) {
         (self.bytes, self.milliseconds) = (max(-1, bytes), max(-1, milliseconds))
+    }
+
+    /// The limit that keeps more.
+    static func higher<Limit: Bound>(_ limit: Limit, _ other: Limit) -> Limit {
+        min(limit, other) < 0 ? -1 : max(limit, other)
     }
 
     /// These limits where they are lower than `earlier`, and no limit otherwise.
     func lowered(from earlier: Self) -> Self {
-        func lower(_ limit: Int64, _ other: Int64) -> Int64 {
+        func lower<Limit: Bound>(_ limit: Limit, _ other: Limit) -> Limit {
             other < 0 || limit < other ? limit : -1
         }
         return Self(
@@ -51,7 +60,7 @@ extension MetadataImage {
         func limit(_ key: String) -> Int64 { Int64(lookup.value(of: .known(key))) ?? -1 }
         return RetentionLimits(
             bytes: limit("local.retention.bytes"),
-            milliseconds: limit("local.retention.ms")
+            milliseconds: Milliseconds(limit("local.retention.ms"))
         )
     }
 

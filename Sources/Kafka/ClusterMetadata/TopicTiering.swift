@@ -1,4 +1,5 @@
 import KafkaProtocol
+import Platform
 
 /// What a topic's configuration says about the object store.
 package struct TopicTiering: Sendable, Equatable {
@@ -13,7 +14,7 @@ package struct TopicTiering: Sendable, Equatable {
     /// How long uploads wait (KIP-1241): until either limit is reached, where -1 is no limit.
     package struct CopyLag: Sendable, Equatable {
         package let bytes: Int64
-        package let milliseconds: Int64
+        package let milliseconds: Milliseconds
     }
 
     /// The value of a local limit that stands for the limit of the whole log.
@@ -25,7 +26,7 @@ package struct TopicTiering: Sendable, Equatable {
     /// -1: no limit.
     package var localBytes: Int64
     /// -1: no limit.
-    package var localMilliseconds: Int64
+    package var localMilliseconds: Milliseconds
     /// `nil` if uploads do not wait.
     package var copyLag: CopyLag?
 
@@ -38,14 +39,16 @@ package struct TopicTiering: Sendable, Equatable {
         let uploads = lookup(Keys.enable) == "true" && lookup(Keys.copyDisable) != "true"
         mode = uploads ? .uploading : .notUploading
         localBytes = limit(Keys.localBytes, or: Keys.bytes)
-        localMilliseconds = limit(Keys.localMilliseconds, or: Keys.milliseconds)
+        localMilliseconds = Milliseconds(limit(Keys.localMilliseconds, or: Keys.milliseconds))
         // An inherited lag is not validated, so it is capped at the local retention.
         func lag(_ key: TopicConfigurationKey, within local: Int64) -> Int64 {
             let value = Int64(lookup(key)) ?? 0
             return value < 0 || (0..<value).contains(local) ? local : value
         }
         let bytes = lag(Keys.lagBytes, within: localBytes)
-        let milliseconds = lag(Keys.lagMilliseconds, within: localMilliseconds)
+        let milliseconds = Milliseconds(
+            lag(Keys.lagMilliseconds, within: localMilliseconds.rawValue)
+        )
         if bytes != 0 && milliseconds != 0 {
             copyLag = CopyLag(bytes: bytes, milliseconds: milliseconds)
         }
@@ -105,7 +108,7 @@ package struct TopicTiering: Sendable, Equatable {
                 try checkLag(
                     Keys.lagMilliseconds,
                     within: Keys.localMilliseconds,
-                    tiering.localMilliseconds
+                    tiering.localMilliseconds.rawValue
                 )
             } else if let old, value(Keys.enable, old) == "true", !deletesRemote(new) {
                 throw .init(

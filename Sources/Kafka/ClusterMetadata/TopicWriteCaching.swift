@@ -1,4 +1,5 @@
 import KafkaProtocol
+import Platform
 
 /// What `write.caching` means for a topic.
 package enum TopicWriteCaching: Sendable, Equatable {
@@ -10,7 +11,7 @@ package enum TopicWriteCaching: Sendable, Equatable {
 
     package static let key = "write.caching"
     /// A cached record is synced within this time.
-    package static let syncMilliseconds: Int64 = 5000
+    package static let syncMilliseconds: Milliseconds = 5000
     /// A lower `flush.messages` turns caching off.
     package static let flushMessages: Int64 = 1_000_000
 
@@ -22,7 +23,7 @@ package enum TopicWriteCaching: Sendable, Equatable {
         self = value(Self.key) == "true" ? .on : .off
         guard self == .on else { return }
         for (key, least) in [
-            ("flush.ms", Self.syncMilliseconds), ("flush.messages", Self.flushMessages),
+            ("flush.ms", Self.syncMilliseconds.rawValue), ("flush.messages", Self.flushMessages),
         ] {
             guard let asked = value(key).flatMap({ Int64($0) }), asked < least else { continue }
             self = .overridden(key: key, value: asked)
@@ -52,7 +53,7 @@ package enum TopicWriteCaching: Sendable, Equatable {
                 acceptsDeadLetters
                 ? " Dead letters are synced nevertheless." : ""
             return "\(Self.key) acknowledges records before they are synced: \(cause) can lose"
-                + " those of the last \(Self.syncMilliseconds / 1000) seconds\(wait)."
+                + " those of the last \(Self.syncMilliseconds.wholeSeconds) seconds\(wait)."
                 + " A killed process loses none.\(letters)"
         }
     }

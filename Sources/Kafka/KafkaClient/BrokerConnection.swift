@@ -20,7 +20,7 @@ package protocol BrokerConnection: AnyObject {
     func exchange(
         _ frame: ByteRope,
         of api: APIKey,
-        timeout: Int64
+        timeout: Nanoseconds
     ) async throws(ClientError) -> ByteSlice
 
     /// Also ends a request that waits.
@@ -71,7 +71,7 @@ extension BrokerConnection {
     package func call<Request: KafkaRequest>(
         _ request: Request,
         versions: ClosedRange<Int16> = Request.validVersions,
-        timeout: Int64? = nil
+        timeout: Nanoseconds? = nil
     ) async throws(ClientError) -> Request.Response {
         try await call(request, version: version(of: Request.self, in: versions), timeout: timeout)
     }
@@ -80,7 +80,7 @@ extension BrokerConnection {
     package func call<Request: KafkaRequest>(
         _ request: Request,
         version: Int16,
-        timeout: Int64? = nil,
+        timeout: Nanoseconds? = nil,
         decoder: Worker? = nil
     ) async throws(ClientError) -> Request.Response {
         let id = nextCorrelationID()
@@ -113,7 +113,7 @@ extension BrokerConnection {
 
     /// Asks the broker which versions it speaks.
     package func askVersions(
-        timeout: Int64
+        timeout: Nanoseconds
     ) async throws(ClientError) -> [Int16: ClosedRange<Int16>] {
         // Every broker since 0.10 has version 0, and Kafka 4 has kept it (KIP-896).
         let response = try await call(ApiVersionsRequest(), version: 0, timeout: timeout)

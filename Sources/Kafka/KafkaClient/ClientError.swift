@@ -109,14 +109,14 @@ extension ErrorCode {
 /// The time for which something that keeps failing is tried again.
 package struct RetryWindow: Sendable {
     /// The pause between two attempts.
-    package static let backoff = Int64.milliseconds(50)
+    package static let backoff = Nanoseconds.milliseconds(50)
 
-    private var firstFailure: Int64?
+    private var firstFailure: MonotonicTime?
 
     package init() {}
 
     /// Notes a failure; true if there is time for another attempt.
-    package mutating func allowsRetry(at now: Int64, timeout: Int64) -> Bool {
+    package mutating func allowsRetry(at now: MonotonicTime, timeout: Nanoseconds) -> Bool {
         let first = firstFailure ?? now
         firstFailure = first
         return now - first < timeout

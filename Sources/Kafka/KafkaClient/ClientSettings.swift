@@ -10,11 +10,11 @@ package struct ClientSettings: Sendable {
     package var sasl: SaslLogin?
     package var check: (any ConnectionCheck)?
     /// For the TCP connection, and again for each of the TLS handshake, ApiVersions and SASL.
-    package var connectTimeout = Int64.seconds(10)
+    package var connectTimeout = Nanoseconds.seconds(10)
     /// Longer than the 30 s that requests give the broker, so that its own timeout comes first.
-    package var requestTimeout = Int64.seconds(35)
+    package var requestTimeout = Nanoseconds.seconds(35)
     /// How long a request that keeps failing is sent again, from its first failure.
-    package var retryTimeout = Int64.seconds(15)
+    package var retryTimeout = Nanoseconds.seconds(15)
     package var maxResponseBytes = 256 << 20
 
     package init(clientID: String) { self.clientID = clientID }
@@ -30,7 +30,7 @@ package protocol TLSConnector: Sendable {
 
 /// Examines each new connection after its login; an error keeps all other requests off it.
 package protocol ConnectionCheck: Sendable {
-    func admit(_ connection: SocketConnection, timeout: Int64) async throws(ClientError)
+    func admit(_ connection: SocketConnection, timeout: Nanoseconds) async throws(ClientError)
 }
 
 /// A SASL mechanism with its credentials.

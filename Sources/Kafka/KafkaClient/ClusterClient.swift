@@ -11,7 +11,7 @@ package final class ClusterClient: @unchecked Sendable {
     /// How many operations ``concurrently(_:_:)`` runs at a time.
     package static let maxConcurrentRequests = 16
     /// Short, because another broker can respond in place of one that hangs.
-    private static let lookupTimeout = Int64.seconds(5)
+    private static let lookupTimeout = Nanoseconds.seconds(5)
     private static let keysPerLookup = 1_000
 
     package let loop: EventLoop
@@ -58,7 +58,7 @@ package final class ClusterClient: @unchecked Sendable {
         _ request: Request,
         to destination: Destination = .any,
         versions: ClosedRange<Int16> = Request.validVersions,
-        timeout: Int64? = nil,
+        timeout: Nanoseconds? = nil,
         errorCodes: (Request.Response) -> [Int16] = { _ in [] }
     ) async throws(ClientError) -> Request.Response {
         var window = RetryWindow()
@@ -88,7 +88,7 @@ package final class ClusterClient: @unchecked Sendable {
         _ request: Request,
         to destination: Destination = .any,
         versions: ClosedRange<Int16> = Request.validVersions,
-        timeout: Int64? = nil
+        timeout: Nanoseconds? = nil
     ) async throws(ClientError) -> Request.Response {
         try await withConnection(to: destination) { connection async throws(ClientError) in
             let response = try await connection.call(request, versions: versions, timeout: timeout)
@@ -101,7 +101,7 @@ package final class ClusterClient: @unchecked Sendable {
     package func send<Request: KafkaRequest>(
         each requests: [(Request, Destination)],
         versions: ClosedRange<Int16> = Request.validVersions,
-        timeout: Int64? = nil,
+        timeout: Nanoseconds? = nil,
         errorCodes: @escaping @Sendable (Request.Response) -> [Int16] = { _ in [] }
     ) async -> [Result<Request.Response, ClientError>] {
         await concurrently(requests) { [self] item async throws(ClientError) in
@@ -155,8 +155,8 @@ package final class ClusterClient: @unchecked Sendable {
     }
 
     /// Notes a failure and pauses; false, at once, if the time for retries is over.
-    package func backOff(_ window: inout RetryWindow, timeout: Int64? = nil) async -> Bool {
-        let now = loop.clock.monotonicNanoseconds
+    package func backOff(_ window: inout RetryWindow, timeout: Nanoseconds? = nil) async -> Bool {
+        let now = loop.clock.monotonic
         guard window.allowsRetry(at: now, timeout: timeout ?? settings.retryTimeout) else {
             return false
         }
@@ -167,7 +167,7 @@ package final class ClusterClient: @unchecked Sendable {
     /// Pauses after a failure, and turns to another broker: this one's metadata may be stale.
     package func backOff() async {
         turn += 1
-        await loop.sleep(nanoseconds: RetryWindow.backoff)
+        await loop.sleep(for: RetryWindow.backoff)
     }
 
     // MARK: Routes

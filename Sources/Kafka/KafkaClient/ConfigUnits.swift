@@ -22,17 +22,17 @@ package enum ConfigUnits {
             return value
         }
         if number < 0 { return number == -1 ? "unlimited" : value }
-        if key.hasSuffix(".ms") { return spoken(milliseconds: number) }
+        if key.hasSuffix(".ms") { return spoken(Milliseconds(number)) }
         let size = ByteSize.text(Int(number))
         return size == "\(number)" ? counted(number, "byte") : size
     }
 
-    package static func spoken(milliseconds: Int64) -> String {
+    package static func spoken(_ duration: Milliseconds) -> String {
         let units: [(name: String, length: Int64)] = [
             ("day", 86_400_000), ("hour", 3_600_000), ("minute", 60_000), ("second", 1000),
             ("millisecond", 1),
         ]
-        var (rest, terms) = (milliseconds, [String]())
+        var (rest, terms) = (duration.rawValue, [String]())
         for (name, length) in units where rest >= length {
             terms.append(counted(rest / length, name))
             rest %= length

@@ -4,12 +4,13 @@ import Platform
 /// Lends each request a connection of its own, so that a long poll delays no other request.
 final class ConnectionPool {
     /// Below the idle timeouts of brokers and load balancers.
-    private static let maxIdleNanoseconds = Int64.seconds(45)
+    private static let maxIdleNanoseconds = Nanoseconds.seconds(45)
 
     private let settings: ClientSettings
     private let connector: any BrokerConnector
     private let loop: EventLoop
-    private var idle: [SocketAddress: [(connection: any BrokerConnection, since: Int64)]] = [:]
+    private var idle: [SocketAddress: [(connection: any BrokerConnection, since: MonotonicTime)]] =
+        [:]
 
     init(_ settings: ClientSettings, _ connector: any BrokerConnector, on loop: EventLoop) {
         self.settings = settings
@@ -19,7 +20,7 @@ final class ConnectionPool {
 
     func take(_ address: SocketAddress) async throws(ClientError) -> any BrokerConnection {
         while let (connection, since) = idle[address]?.popLast() {
-            let isFresh = loop.clock.monotonicNanoseconds - since < Self.maxIdleNanoseconds
+            let isFresh = loop.clock.monotonic - since < Self.maxIdleNanoseconds
             if isFresh && connection.isReusable { return connection }
             connection.close()
         }
@@ -29,7 +30,7 @@ final class ConnectionPool {
     /// If the connection has ended, the idle ones to the same broker are closed too.
     func giveBack(_ connection: any BrokerConnection) {
         guard connection.isOpen else { return close(connection.address) }
-        idle[connection.address, default: []].append((connection, loop.clock.monotonicNanoseconds))
+        idle[connection.address, default: []].append((connection, loop.clock.monotonic))
     }
 
     /// In a fixed order, which the simulator needs.

@@ -45,7 +45,7 @@ package struct OffsetLookup: Sendable {
     /// A result for every partition; transient errors are retried for `retryTimeout`.
     package func results(
         of partitions: [TopicPartition],
-        retryTimeout: Int64? = nil
+        retryTimeout: Nanoseconds? = nil
     ) async throws(ClientError) -> Results {
         var results: Results = [:]
         var (missing, window) = (partitions, RetryWindow())

@@ -8,10 +8,10 @@ import Security
 /// Logs in on a new connection, with SaslHandshake and SaslAuthenticate (KIP-152).
 struct SaslClient {
     let connection: SocketConnection
-    let timeout: Int64
+    let timeout: Nanoseconds
 
-    /// Returns the session's lifetime in milliseconds, or 0 if it has no end.
-    func logIn(_ login: SaslLogin) async throws(ClientError) -> Int64 {
+    /// Returns the session's lifetime, or 0 if it has no end.
+    func logIn(_ login: SaslLogin) async throws(ClientError) -> Milliseconds {
         try await choose(login.mechanism)
         switch login {
         case .plain(let user, let password):
@@ -26,8 +26,10 @@ struct SaslClient {
         }
     }
 
-    private func present(ticketOf source: any TicketSource) async throws(ClientError) -> Int64 {
-        var lifetime: Int64 = 0
+    private func present(
+        ticketOf source: any TicketSource
+    ) async throws(ClientError) -> Milliseconds {
+        var lifetime: Milliseconds = 0
         try await source.logIn(at: connection.address.host) {
             failure($0.description)
         } send: { (message) async throws(ClientError) in
@@ -43,7 +45,8 @@ struct SaslClient {
         return lifetime
     }
 
-    private func present(tokenOf source: any TokenSource) async throws(ClientError) -> Int64 {
+    private func present(tokenOf source: any TokenSource) async throws(ClientError) -> Milliseconds
+    {
         let token: BearerToken
         do {
             token = try await source.token()
@@ -80,7 +83,7 @@ struct SaslClient {
         }
     }
 
-    private func scram(_ client: ScramClient) async throws(ClientError) -> Int64 {
+    private func scram(_ client: ScramClient) async throws(ClientError) -> Milliseconds {
         let serverFirst = try await send(client.firstMessage).message
         let proof: ScramClient.Proof
         do {
@@ -98,13 +101,13 @@ struct SaslClient {
 
     private func send(
         _ message: [UInt8]
-    ) async throws(ClientError) -> (message: [UInt8], lifetime: Int64) {
+    ) async throws(ClientError) -> (message: [UInt8], lifetime: Milliseconds) {
         let response = try await connection.call(SaslAuthenticateRequest(message), timeout: timeout)
         guard response.errorCode == 0 else {
             let text = response.errorMessage ?? ""
             throw failure(text.isEmpty ? ClientError.name(of: response.errorCode) : text)
         }
-        return (response.authBytes.array, response.sessionLifetimeMs)
+        return (response.authBytes.array, Milliseconds(response.sessionLifetimeMs))
     }
 
     private func failure(_ reason: String) -> ClientError {

@@ -18,10 +18,10 @@ package final class SocketConnection: BrokerConnection {
     package private(set) var versions: [Int16: ClosedRange<Int16>] = [:]
     private var lastCorrelationID: Int32 = 0
     private var state = State.open
-    private var deadline: Int64?
+    private var deadline: MonotonicTime?
     private var timer: LoopTimer?
     /// When the SASL session nears its end, after which the broker closes the connection.
-    private var renewal = Int64.max
+    private var renewal = MonotonicTime.max
 
     private enum State { case open, closed, timedOut }
 
@@ -41,7 +41,7 @@ package final class SocketConnection: BrokerConnection {
 
     package var isOpen: Bool { state == .open }
 
-    package var isReusable: Bool { isOpen && loop.clock.monotonicNanoseconds < renewal }
+    package var isReusable: Bool { isOpen && loop.clock.monotonic < renewal }
 
     // MARK: Opening and closing
 
@@ -72,12 +72,12 @@ package final class SocketConnection: BrokerConnection {
     /// Gives up on a host, or a name server, that does not respond.
     private static func open(
         _ address: SocketAddress,
-        within timeout: Int64,
+        within timeout: Nanoseconds,
         on loop: EventLoop
     ) async -> Result<Socket, ClientError> {
         await withUnsafeContinuation { continuation in
             // The timer and the task both run on the loop.
-            let timer = loop.schedule(after: timeout) {
+            let timer = loop.schedule(in: timeout) {
                 continuation.resume(returning: .failure(.unreachable(address, reason: "timed out")))
             }
             _ = Task(executorPreference: loop) {
@@ -108,10 +108,10 @@ package final class SocketConnection: BrokerConnection {
         }
         versions = try await askVersions(timeout: timeout)
         if let login = settings.sasl {
-            let start = loop.clock.monotonicNanoseconds
+            let start = loop.clock.monotonic
             let lifetime = try await SaslClient(connection: self, timeout: timeout).logIn(login)
-            if (1...Int64(Int32.max)).contains(lifetime) {
-                renewal = start + .milliseconds(lifetime) / 4 * 3
+            if (1...Int64(Int32.max)).contains(lifetime.rawValue) {
+                renewal = start + lifetime.inNanoseconds / 4 * 3
             }
         }
         reader.limit = settings.maxResponseBytes
@@ -134,17 +134,18 @@ package final class SocketConnection: BrokerConnection {
     }
 
     /// Closes the connection after that time, unless this is called again before; `nil` for never.
-    package func setTimeout(_ nanoseconds: Int64?) {
-        deadline = nanoseconds.map { loop.clock.monotonicNanoseconds + $0 }
+    package func setTimeout(_ nanoseconds: Nanoseconds?) {
+        deadline = nanoseconds.map { loop.clock.monotonic + $0 }
         // One timer serves many requests: it looks at the newest deadline when it fires.
-        guard isOpen, let deadline, let nanoseconds, deadline < timer?.deadline ?? .max else {
+        guard isOpen, let deadline, let nanoseconds, deadline.rawValue < timer?.deadline ?? .max
+        else {
             return
         }
         timer?.cancel()
-        timer = loop.schedule(after: nanoseconds) { [self] in
+        timer = loop.schedule(in: nanoseconds) { [self] in
             timer = nil
             guard let deadline = self.deadline else { return }
-            let left = deadline - loop.clock.monotonicNanoseconds
+            let left = deadline - loop.clock.monotonic
             if left > 0 { setTimeout(left) } else { close(as: .timedOut) }
         }
     }
@@ -154,7 +155,7 @@ package final class SocketConnection: BrokerConnection {
     package func exchange(
         _ frame: ByteRope,
         of api: APIKey,
-        timeout: Int64
+        timeout: Nanoseconds
     ) async throws(ClientError) -> ByteSlice {
         setTimeout(timeout)
         defer { setTimeout(nil) }

@@ -4,6 +4,8 @@ import Platform
 /// The position of a record in its partition.
 @usableFromInline
 package struct Offset: TypedPoint, Strideable, BinaryCodable {
+    @usableFromInline package typealias Distance = Int64
+
     @usableFromInline package let rawValue: Int64
 
     @inlinable package init(_ rawValue: Int64) { self.rawValue = rawValue }

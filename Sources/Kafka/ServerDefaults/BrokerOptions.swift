@@ -1,10 +1,12 @@
+import Platform
+
 /// The broker's settings that the configuration sets directly, with their defaults.
 package struct BrokerOptions: Sendable {
     package var memoryBytes = 1 << 30
 
     // Connections and fetches.
     package var maxConnections = 10_000
-    package var maxIdleMilliseconds: Int64 = 600_000
+    package var maxIdleMilliseconds: Milliseconds = 600_000
     package var fetchSessionSlots = 1_000
     package var fetchMaxBytes = 57_671_680
     package var maxShareSessions = 2_000
@@ -16,19 +18,19 @@ package struct BrokerOptions: Sendable {
     package var transactionPartitions: Int32 = 50
 
     /// How long a write may take before the disk of a cluster's node counts as failed.
-    package var diskTimeoutMilliseconds: Int64 = 20_000
+    package var diskTimeoutMilliseconds: Milliseconds = 20_000
 
     // Log maintenance.
-    package var retentionCheckMilliseconds: Int64 = 300_000
+    package var retentionCheckMilliseconds: Milliseconds = 300_000
     /// For repairs, compaction and scrubbing together.
     package var backgroundBytesPerSecond = 64 << 20
     /// The time between the starts of two passes of the scrubber; 0 turns it off.
-    package var scrubIntervalMilliseconds: Int64 = 604_800_000
+    package var scrubIntervalMilliseconds: Milliseconds = 604_800_000
 
     // Idempotent producers.
-    package var producerExpirationMilliseconds: Int64 = 86_400_000
-    package var producerCheckMilliseconds: Int64?
-    package var producerEvictionIdleMilliseconds: Int64 = 900_000
+    package var producerExpirationMilliseconds: Milliseconds = 86_400_000
+    package var producerCheckMilliseconds: Milliseconds?
+    package var producerEvictionIdleMilliseconds: Milliseconds = 900_000
 
     // Metrics.
     package var maxMetricSeries = 50_000
@@ -50,7 +52,7 @@ package struct ConnectionOptions: Sendable {
 package struct LinkOptions: Sendable {
     package var credentialsDirectory: String?
     /// The time between two synchronizations of a source's topics, rules and group offsets.
-    package var syncIntervalMilliseconds: Int64 = 5_000
+    package var syncIntervalMilliseconds: Milliseconds = 5_000
 
     package init() {}
 }

@@ -1,3 +1,4 @@
+import Platform
 import Security
 
 /// Whether and how a node enforces ACLs.
@@ -17,8 +18,8 @@ package struct AuthorizationOptions: Sendable {
 package struct DelegationTokenOptions: Sendable {
     /// Without it, tokens are turned off.
     package var secretKey: KeyPassword?
-    package var renewPeriod: Int64 = 86_400_000
-    package var maxLifetime: Int64 = 7 * 86_400_000
+    package var renewPeriod: Milliseconds = 86_400_000
+    package var maxLifetime: Milliseconds = 7 * 86_400_000
 
     package init() {}
 }

@@ -30,7 +30,7 @@ package struct CachedWrites: Sendable, Equatable {
     }
 
     /// How long the health report warns of a loss.
-    package static let warningMilliseconds: Int64 = 86_400_000
+    package static let warningMilliseconds: Milliseconds = 86_400_000
 
     package let topic: String
     package let partition: Int32

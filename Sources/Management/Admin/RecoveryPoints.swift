@@ -39,8 +39,8 @@ package enum RecoveryPointOutcome: Sendable, Equatable {
     case noStore
     case failed(reason: String)
 
-    /// How long a node waits for the point, in nanoseconds.
-    package static let timeout = Int64.seconds(60)
+    /// How long a node waits for the point.
+    package static let timeout = Nanoseconds.seconds(60)
 
     func response(to caller: AdminCaller) -> AdminResponse {
         switch self {

@@ -24,11 +24,11 @@ package final class AdminServer: Sendable {
         /// Time without a byte after which a connection is closed.
         package var idleSeconds = 10
         /// The time after which a request that still waits for the node gets a 503.
-        package var deadlineNanoseconds = Int64.seconds(5)
+        package var deadlineNanoseconds = Nanoseconds.seconds(5)
         /// The same for a request that waits for the object store.
         package var storeDeadlineNanoseconds = RecoveryPointOutcome.timeout + .seconds(5)
         /// The same for a login, which may wait behind many wrong passwords.
-        package var loginDeadlineNanoseconds = Int64.seconds(30)
+        package var loginDeadlineNanoseconds = Nanoseconds.seconds(30)
 
         package init() {}
     }
@@ -318,7 +318,7 @@ package final class AdminServer: Sendable {
         }
         /// `work` returns `nil` if the server has responded in its place.
         func suspend(
-            _ timeout: Int64,
+            _ timeout: Nanoseconds,
             isServed: Bool = false,
             until work: @escaping @Sendable () async -> Next?
         ) -> MHD_Result {
@@ -329,7 +329,7 @@ package final class AdminServer: Sendable {
             return .YES
         }
         func ask(
-            _ timeout: Int64,
+            _ timeout: Nanoseconds,
             _ ask: @escaping @Sendable () async -> @Sendable () -> AdminResponse
         ) -> MHD_Result {
             suspend(timeout) {

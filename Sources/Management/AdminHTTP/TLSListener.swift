@@ -20,7 +20,7 @@ struct TLSListener: Sendable {
     let tls: any TLSAcceptor
     let use: TLSUse
     let loop: EventLoop
-    let writeTimeout: Int64
+    let writeTimeout: Nanoseconds
 
     /// Serves until ``close()``.
     func start(for server: AdminServer) {

@@ -29,14 +29,14 @@ final class TLSRelay: @unchecked Sendable {
     private let inner: Socket
     private let shared: RelayedConnection
     private let loop: EventLoop
-    private let writeTimeout: Int64
+    private let writeTimeout: Nanoseconds
 
     init(
         client: Socket,
         server: Socket,
         _ shared: RelayedConnection,
         on loop: EventLoop,
-        writeTimeout: Int64
+        writeTimeout: Nanoseconds
     ) {
         outer = client
         inner = server
@@ -84,7 +84,7 @@ final class TLSRelay: @unchecked Sendable {
         guard (try? await inner.peek()) != nil else { return }
         let block = ByteStorage(capacity: Self.blockBytes)
         while let bytes = await Self.read(inner, into: block) {
-            let timer = loop.schedule(after: writeTimeout) { self.outer.abort() }
+            let timer = loop.schedule(in: writeTimeout) { self.outer.abort() }
             defer { timer.cancel() }
             guard (try? await outer.write(ByteRope(bytes))) != nil else { return }
         }

@@ -11,20 +11,20 @@ final class UploadDrain: Sendable {
     /// A slot for one connection to be drained, held until this object is deallocated.
     final class Permit: Sendable {
         private let drain: UploadDrain
-        private let deadline: Int64
+        private let deadline: MonotonicTime
 
         fileprivate init(of drain: UploadDrain) {
             self.drain = drain
-            deadline = drain.loop.clock.monotonicNanoseconds + UploadDrain.timeout
+            deadline = drain.loop.clock.monotonic + UploadDrain.timeout
         }
 
         deinit { drain.connections.subtract(1, ordering: .relaxed) }
 
-        var hasExpired: Bool { drain.loop.clock.monotonicNanoseconds > deadline }
+        var hasExpired: Bool { drain.loop.clock.monotonic > deadline }
     }
 
     static let maxBytes = 128 << 20
-    private static let timeout = Int64.seconds(30)
+    private static let timeout = Nanoseconds.seconds(30)
     private static let maxConnections = 8
 
     private let loop: EventLoop
@@ -60,14 +60,14 @@ final class UploadDrain: Sendable {
         guard let socket = try? loop.adopt(AcceptedConnection(descriptor: descriptor)) else {
             return
         }
-        let timer = loop.schedule(after: Self.timeout) { socket.close() }
+        let timer = loop.schedule(in: Self.timeout) { socket.close() }
         let block = ByteStorage(capacity: 256 << 10)
         let buffer = UnsafeMutableRawBufferPointer(start: block.start, count: block.capacity)
         var rest = Self.maxBytes
         while rest > 0, let count = try? await socket.read(into: buffer), count > 0 {
             rest -= count
             // Yields, because the loop also serves Kafka clients.
-            await loop.sleep(nanoseconds: 0)
+            await loop.sleep(for: 0)
         }
         withExtendedLifetime(block) {}
         timer.cancel()

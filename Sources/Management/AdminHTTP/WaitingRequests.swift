@@ -11,7 +11,7 @@ import Synchronization
 final class WaitingRequests: Sendable {
     private struct Entry {
         let suspension: Suspension
-        let deadline: Int64
+        let deadline: MonotonicTime
         /// Set if the request's task learns of its end.
         let served: Exchange?
     }
@@ -22,7 +22,7 @@ final class WaitingRequests: Sendable {
         var isStopped = false
     }
 
-    private static let interval = Int64.milliseconds(100)
+    private static let interval = Nanoseconds.milliseconds(100)
     /// `POLLRDHUP`, which Glibc's module lacks.
     static let peerHasClosed: Int16 = 0x2000
 
@@ -41,12 +41,12 @@ final class WaitingRequests: Sendable {
     func begin(
         _ exchange: Exchange,
         _ connection: OpaquePointer,
-        timeout: Int64,
+        timeout: Nanoseconds,
         isServed: Bool
     ) -> Suspension? {
         let entry = Entry(
             suspension: Suspension(of: MHDConnection(pointer: connection)),
-            deadline: clock.monotonicNanoseconds + timeout,
+            deadline: clock.monotonic + timeout,
             served: isServed ? exchange : nil
         )
         return state.withLock { state in
@@ -79,7 +79,7 @@ final class WaitingRequests: Sendable {
     private func schedule(_ state: inout State) {
         guard !state.isScheduled, !state.isStopped, !state.entries.isEmpty else { return }
         state.isScheduled = true
-        worker.execute(after: Self.interval) { [weak self] in self?.sweep() }
+        worker.execute(after: Self.interval.rawValue) { [weak self] in self?.sweep() }
     }
 
     private func sweep() {
@@ -93,7 +93,7 @@ final class WaitingRequests: Sendable {
             pollfd(fd: $0.served?.socket.descriptor ?? -1, events: Self.peerHasClosed, revents: 0)
         }
         poll(&sockets, nfds_t(sockets.count), 0)
-        let now = clock.monotonicNanoseconds
+        let now = clock.monotonic
         for (entry, socket) in zip(entries, sockets) {
             let hasLeft = socket.revents != 0
             guard hasLeft || entry.deadline <= now, entry.served?.end() != false else { continue }

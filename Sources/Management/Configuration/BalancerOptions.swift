@@ -4,7 +4,7 @@ import ServerDefaults
 /// The node passes the given values on by name, since dynamic values override them.
 package struct BalancerOptions: Sendable, Equatable {
     package var isEnabled: Bool?
-    package var healAfterMilliseconds = 900_000
+    package var healAfterMilliseconds: Milliseconds = 900_000
 
     static let settings = SettingGroup(
         heading: "Healing and balancing",

@@ -14,13 +14,13 @@ package struct OIDCOptions: Equatable, Sendable {
     package internal(set) var keySet: KeySetURL?
     package internal(set) var authorityFile: String?
     package internal(set) var tokenFile: String?
-    package internal(set) var refreshMilliseconds = 3_600_000
+    package internal(set) var refreshMilliseconds: Milliseconds = 3_600_000
     package internal(set) var issuer: String?
     package internal(set) var audiences: [String]?
     package internal(set) var audienceClaim = "aud"
     package internal(set) var subjectClaim = "sub"
     package internal(set) var groupsClaim: String?
-    package internal(set) var skewMilliseconds = 30_000
+    package internal(set) var skewMilliseconds: Milliseconds = 30_000
 
     private static let urlKey = "sasl.oauthbearer.jwks.endpoint.url"
     private static let authorityKey = "sasl.oauthbearer.jwks.ca.file"

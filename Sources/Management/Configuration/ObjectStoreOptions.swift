@@ -6,16 +6,16 @@ import S3
 package struct ObjectStoreOptions: Sendable {
     package var url: ObjectStoreURL?
     package var s3 = S3Options()
-    package var requestTimeoutMilliseconds = 30_000
+    package var requestTimeoutMilliseconds: Milliseconds = 30_000
     package var uploadBytes = 16 << 20
-    package var uploadIntervalMilliseconds = 60_000
+    package var uploadIntervalMilliseconds: Milliseconds = 60_000
     package var cacheBytes: Int?
-    package var recoveryIntervalMilliseconds = 300_000
+    package var recoveryIntervalMilliseconds: Milliseconds = 300_000
     package var recoveryPoints = 12
-    package var silenceMilliseconds = 86_400_000
+    package var silenceMilliseconds: Milliseconds = 86_400_000
     package var replicationMinBytes = 150 << 10
-    package var replicationSweepMilliseconds = 60_000
-    package var replicationTimeoutMilliseconds = 1_000
+    package var replicationSweepMilliseconds: Milliseconds = 60_000
+    package var replicationTimeoutMilliseconds: Milliseconds = 1_000
     package var replicationURL: ObjectStoreURL?
     var encryptionKeyFile: String?
 }

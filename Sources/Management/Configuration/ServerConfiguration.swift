@@ -46,28 +46,28 @@ package struct ServerConfiguration: Sendable {
     package var cleanupPolicy = "delete"
     package var timestampType = "CreateTime"
     package var replicationPath = "direct"
-    package var timestampBeforeMaxMilliseconds: Int?
-    package var timestampAfterMaxMilliseconds: Int?
+    package var timestampBeforeMaxMilliseconds: Milliseconds?
+    package var timestampAfterMaxMilliseconds: Milliseconds?
 
     // Retention and segments.
-    package var logRetentionMilliseconds: Int?
-    package var retentionMinutesInMilliseconds: Int?
-    package var retentionHoursInMilliseconds = Defaults.retentionMs
+    package var logRetentionMilliseconds: Milliseconds?
+    package var retentionMinutesInMilliseconds: Milliseconds?
+    package var retentionHoursInMilliseconds: Milliseconds = Defaults.retentionMs
     package var logRetentionBytes = -1
-    package var undoRetentionMilliseconds = Defaults.undoRetentionMs
+    package var undoRetentionMilliseconds: Milliseconds = Defaults.undoRetentionMs
     package var logSegmentBytes = Defaults.logSegmentBytes
     package var logSegmentWriteMode = "auto"
-    package var logRollMilliseconds: Int?
-    package var rollHoursInMilliseconds = Defaults.rollMs
+    package var logRollMilliseconds: Milliseconds?
+    package var rollHoursInMilliseconds: Milliseconds = Defaults.rollMs
     package var logIndexIntervalBytes = Defaults.logIndexIntervalBytes
 
     // Compaction.
-    package var cleanerBackoffMilliseconds = Defaults.cleanerBackoffMs
+    package var cleanerBackoffMilliseconds: Milliseconds = Defaults.cleanerBackoffMs
     package var cleanerDedupeBytes: Int?
     package var cleanerMinCleanableRatio = Defaults.cleanerMinCleanableRatio
-    package var cleanerMinLagMilliseconds = 0
-    package var cleanerMaxLagMilliseconds: Int?
-    package var cleanerDeleteRetentionMilliseconds = Defaults.cleanerDeleteRetentionMs
+    package var cleanerMinLagMilliseconds: Milliseconds = 0
+    package var cleanerMaxLagMilliseconds: Milliseconds?
+    package var cleanerDeleteRetentionMilliseconds: Milliseconds = Defaults.cleanerDeleteRetentionMs
 
     // Object storage.
     package var objectStore = ObjectStoreOptions()
@@ -117,12 +117,12 @@ package struct ServerConfiguration: Sendable {
 
 extension ServerConfiguration {
     /// The age at which a segment is deleted, -1 for never; milliseconds win over minutes over hours.
-    package var retentionMilliseconds: Int {
+    package var retentionMilliseconds: Milliseconds {
         logRetentionMilliseconds ?? retentionMinutesInMilliseconds ?? retentionHoursInMilliseconds
     }
 
     /// The age at which a segment is closed; milliseconds win over hours.
-    package var segmentMilliseconds: Int { logRollMilliseconds ?? rollHoursInMilliseconds }
+    package var segmentMilliseconds: Milliseconds { logRollMilliseconds ?? rollHoursInMilliseconds }
 
     /// The settings that were given and not defaults, by key, as plain numbers and words.
     ///

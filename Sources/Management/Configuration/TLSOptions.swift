@@ -14,7 +14,7 @@ package struct TLSOptions: Sendable {
     var clientAuthentication: String?
     var versions: [String]?
     var principalMappingRules: String?
-    var handshakeTimeoutMilliseconds = 10_000
+    var handshakeTimeoutMilliseconds: Milliseconds = 10_000
 
     static let settings = SettingGroup(
         heading: "TLS for clients",

@@ -128,6 +128,20 @@ extension ValueType where Value: FixedWidthInteger {
     }
 }
 
+extension ValueType<Milliseconds> {
+    /// The same syntax and bounds as for a duration in a bare integer.
+    package static func duration(_ unit: TimeUnit, _ range: ClosedRange<Int>) -> Self {
+        let bare = ValueType<Int64>.duration(unit, range)
+        return Self(
+            placeholder: bare.placeholder,
+            allowed: bare.allowed,
+            parse: { bare.parse($0).map(Milliseconds.init(_:)) },
+            text: { bare.text($0.rawValue) },
+            plain: { bare.plain($0.rawValue) }
+        )
+    }
+}
+
 extension ValueType<Bool> {
     package static let flag = Self(
         placeholder: "true|false",

@@ -143,7 +143,7 @@ struct Balancer: Sendable {
         planner.spreadOverRacks()
         let ofRacks = Plan(.racks, of: planner, in: round)
         guard ofRacks != nil || planner.isUneven else { return .resting(round) }
-        let interval = Int64.milliseconds(round.settings.intervalMilliseconds)
+        let interval = round.settings.intervalMilliseconds.inNanoseconds
         if case .stuck(let since) = earlier, ofRacks == nil {
             state = earlier
             guard round.time - since >= Self.stuckIntervals * interval else {

@@ -39,7 +39,7 @@ actor BalancerDriver: LoopActor {
 
     private var cluster: ClusterState { collector.cluster }
     private var now: MonotonicTime { loop.clock.monotonic }
-    private var interval: Int64 { .milliseconds(settings.intervalMilliseconds) }
+    private var interval: Nanoseconds { settings.intervalMilliseconds.inNanoseconds }
 
     /// `nil` unless this node leads.
     var traffic: TrafficAverages? { leadership?.traffic }
@@ -106,14 +106,14 @@ actor BalancerDriver: LoopActor {
 
     private func scheduleSoon() { schedule(after: min(interval, .seconds(1))) }
 
-    private func schedule(after delay: Int64) {
+    private func schedule(after delay: Nanoseconds) {
         guard leadership != nil, cluster.network != nil, now + delay < timer?.due ?? .max else {
             return
         }
         timer?.timer.cancel()
         timer = (
             now + delay,
-            loop.schedule(after: delay) { [weak self] in self?.onLoop { $0.beginRound() } }
+            loop.schedule(in: delay) { [weak self] in self?.onLoop { $0.beginRound() } }
         )
     }
 

@@ -43,7 +43,7 @@ struct BalancerRound: Sendable {
             #if CHRONIK_PLANT
             if PlantedMistake.inForce == .healsAtOnce { return true }
             #endif
-            return time - since >= .milliseconds(settings.healAfterMilliseconds)
+            return time - since >= settings.healAfterMilliseconds.inNanoseconds
         }
         let racks = Set(lost.compactMap(\.rack)).sorted().filter { rack in
             let members = brokers.filter { $0.rack == rack }
@@ -131,7 +131,7 @@ struct BalancerRound: Sendable {
         let present = survey.image.brokers.filter { !lost.contains($0.id) }
         if let node = absent.first {
             guard let since = downSince[node] else { return "node \(node) does not respond" }
-            let left = settings.healAfterMilliseconds / 1_000 - (time - since) / .seconds(1)
+            let left = settings.healAfterMilliseconds.wholeSeconds - (time - since).wholeSeconds
             return
                 "\(survey.outage(of: node)), and counts as lost in \(counted(max(0, left), "second"))"
         }

@@ -66,7 +66,7 @@ struct LoadReport: Sendable, Equatable, BinaryCodable {
 /// Collects the ``LoadReport`` of every node that responds, and whose disk has not failed.
 struct LoadCollector: NodeCallHandler {
     private static let call = NodeCall(.replicaLoads, request: .nothing, response: .rest)
-    private static let timeout = Int64.seconds(2)
+    private static let timeout = Nanoseconds.seconds(2)
 
     let cluster: ClusterState
     /// For the work that grows with the number of partitions.

@@ -46,7 +46,7 @@ struct RunningMoves: Sendable {
     }
 
     /// A move is overdue after this, plus a multiple of the time for all copies to and from its nodes.
-    private static let grace = Int64.seconds(300)
+    private static let grace = Nanoseconds.seconds(300)
     private static let slowness = 4.0
 
     private var all: [Move] = []

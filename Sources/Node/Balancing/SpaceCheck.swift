@@ -9,7 +9,7 @@ import ReplicaPlanning
 /// Tools send a request for each partition, and a survey asks every node about every replica.
 actor SpaceCheck: LoopActor {
     /// Long enough for a series, and too short for a disk to fill unnoticed.
-    private static let lifetime = Int64.milliseconds(500)
+    private static let lifetime = Nanoseconds.milliseconds(500)
 
     nonisolated let loop: EventLoop
     private let collector: LoadCollector

@@ -33,7 +33,8 @@ struct TrafficAverages: Sendable {
     }
 
     /// A partition keeps its averages across a change of leader, which has counters of its own.
-    mutating func add(_ reports: [NodeID: LoadReport], at time: MonotonicTime, window: Int64) {
+    mutating func add(_ reports: [NodeID: LoadReport], at time: MonotonicTime, window: Nanoseconds)
+    {
         let earlier = entries
         entries = [:]
         for (node, report) in reports.sorted(by: { $0.key < $1.key }) {
@@ -55,13 +56,13 @@ struct TrafficAverages: Sendable {
         }
     }
 
-    private mutating func average(_ entry: inout Entry, since last: Entry, window: Int64) {
-        let seconds = Double(entry.time - last.time) / 1e9
+    private mutating func average(_ entry: inout Entry, since last: Entry, window: Nanoseconds) {
+        let seconds = (entry.time - last.time).fractionalSeconds
         let produced = entry.replica.produced - last.replica.produced
         let consumed = entry.replica.consumed - last.replica.consumed
         // A restart resets the counters.
         guard seconds > 0, produced >= 0, consumed >= 0 else { return }
-        entry.rates.seconds = min(entry.rates.seconds, Double(window) / 1e9) + seconds
+        entry.rates.seconds = min(entry.rates.seconds, window.fractionalSeconds) + seconds
         let weight = seconds / entry.rates.seconds
         let limit = Double(ReplicaLayout.Partition.maxAmount / 2)
         entry.rates.produced +=

@@ -91,7 +91,7 @@ struct ClusterEntry {
         guard let fault = await metadata.fault else { return }
         let error = NodeError(offlineMetadataOf: boot.nodeID, fault)
         if case .forkedMetadata = error {
-            await boot.loop.sleep(nanoseconds: OfflineMetadataWatch.votingTime)
+            await boot.loop.sleep(for: OfflineMetadataWatch.votingTime)
         }
         throw error
     }
@@ -310,7 +310,7 @@ struct ClusterEntry {
                     "the node serves no clients until it has the current users and ACLs"
                 )
             }
-            await boot.loop.sleep(nanoseconds: .milliseconds(500))
+            await boot.loop.sleep(for: .milliseconds(500))
         }
         waiting.ended { boot.log.info("the node has the current users and ACLs", ["seconds": $0]) }
     }
@@ -320,7 +320,7 @@ struct ClusterEntry {
         Task.immediate(executorPreference: loop) {
             [weak follower, weak network, published, metadata] in
             while !(await metadata.isCurrent()) {
-                await loop.sleep(nanoseconds: .milliseconds(500))
+                await loop.sleep(for: .milliseconds(500))
                 guard follower != nil else { return }
             }
             let group = published.current.nextGroupID

@@ -274,7 +274,7 @@ package final class Node: Sendable {
 
     /// The time limit for flushing at a stop; with very many partitions, the next start replays the
     /// rest.
-    private static let flushNanoseconds = Int64.seconds(10)
+    private static let flushNanoseconds = Nanoseconds.seconds(10)
 
     /// Stops taking requests, writes everything into segments and closes the log.
     package func stop() async throws {

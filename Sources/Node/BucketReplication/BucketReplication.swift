@@ -92,7 +92,7 @@ package struct BucketReplication: Sendable {
             metadata: metadata,
             published: published,
             conditions: conditions,
-            interval: .milliseconds(settings.sweepMilliseconds)
+            interval: settings.sweepMilliseconds.inNanoseconds
         )
         Task.immediate(executorPreference: metadata.loop) { await sweeper.run() }
     }

@@ -102,7 +102,7 @@ struct FollowerQueue {
         of window: UInt64,
         smallRoute: Route,
         at now: MonotonicTime,
-        firstPause: Int64
+        firstPause: Nanoseconds
     ) {
         guard let position = windows.firstIndex(where: { $0.number == window }) else { return }
         if case .decided = windows[position].stage { return }
@@ -126,7 +126,7 @@ struct FollowerQueue {
         }
     }
 
-    private mutating func pause(at now: MonotonicTime, firstPause: Int64) {
+    private mutating func pause(at now: MonotonicTime, firstPause: Nanoseconds) {
         CoverageMark.bucketReplicationPaused.hit()
         let doublings = Int64(min(failures - Self.failuresBeforePause, 8))
         // The store may work again long before the pause ends, so the reason says that it is old.

@@ -9,7 +9,7 @@ struct HeldAppends {
     /// When the open window must be closed.
     struct Deadline: Equatable {
         let window: UInt64
-        let delay: Int64
+        let delay: Nanoseconds
     }
 
     /// The bytes of entries per route, counted once per follower.

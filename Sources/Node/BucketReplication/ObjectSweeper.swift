@@ -29,7 +29,7 @@ struct ObjectSweeper {
     let metadata: MetadataService
     let published: PublishedImage
     let conditions: NodeConditions
-    let interval: Int64
+    let interval: Nanoseconds
 
     private var bucket: Bucket? {
         switch place {
@@ -52,7 +52,7 @@ struct ObjectSweeper {
         var emptySweeps = 0
         defer { conditions.set(conditionKey, to: nil) }
         while emptySweeps < Self.lastSweeps {
-            await metadata.loop.sleep(nanoseconds: interval)
+            await metadata.loop.sleep(for: interval)
             var failure: ObjectStoreError?
             if await metadata.leader == nodeID, published.current.featureLevel >= .level5,
                 bucket?.ownership.isConfirmed != false

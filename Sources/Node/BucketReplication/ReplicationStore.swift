@@ -17,7 +17,7 @@ struct TransferFailure: Error {
 /// Writes and reads the objects of windows, each within a timeout.
 final class ReplicationStore: Sendable {
     /// A surcharge is named for this long after the node's last object.
-    private static let surchargeLifetime = Int64.seconds(600)
+    private static let surchargeLifetime = Nanoseconds.seconds(600)
 
     let bucket: Bucket
     /// The store of `replication.bucket.url`, for requests without a timeout.
@@ -181,7 +181,7 @@ final class ReplicationStore: Sendable {
     ) async throws(TransferFailure) -> Value {
         lastUse.withLock { $0 = loop.clock.monotonic }
         let first = FirstResult<Result<Value, TransferFailure>>()
-        let timer = loop.schedule(after: settings.timeout) { [settings] in
+        let timer = loop.schedule(in: settings.timeout) { [settings] in
             #if CHRONIK_PLANT
             if PlantedMistake.inForce == .storeAwaited { return }
             #endif

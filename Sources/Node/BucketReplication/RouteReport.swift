@@ -9,7 +9,7 @@ struct RouteReport: Sendable {
     let sender: WindowSender
     let loop: EventLoop
     /// How long a fallback is shown after its last bytes.
-    let duration: Int64
+    let duration: Nanoseconds
 
     /// Why bytes cross racks that should not; `nil` if none have lately.
     private var fallback: (message: String, reason: String)? {
@@ -42,7 +42,7 @@ struct RouteReport: Sendable {
     private func logFallbacks() async {
         let lasting = LastingCondition(clock: loop.clock)
         while true {
-            await loop.sleep(nanoseconds: duration / 2)
+            await loop.sleep(for: duration / 2)
             if let (message, reason) = fallback {
                 lasting.holds(because: reason) { Self.log.warning(message) }
             } else {

@@ -18,7 +18,7 @@ package final class ShardTransport: RaftTransport, PartitionObserver, @unchecked
     private let published: PublishedImage
     private let nodeID: NodeID
     private let hasStore: Bool
-    private let longestDelay: Int64
+    private let longestDelay: Nanoseconds
     private var outbox: Outbox
     /// By group, the partitions whose path is the bucket.
     private var partitions: [UInt64: Partition] = [:]
@@ -114,7 +114,7 @@ package final class ShardTransport: RaftTransport, PartitionObserver, @unchecked
         partition.loop.preconditionInEventLoop()
         guard partition.configuration.replicationPath == .bucket else { return removed(partition) }
         partitions[partition.groupID] = partition
-        partition.replica.transportDelay = longestDelay
+        partition.replica.transportDelay = longestDelay.rawValue
     }
 
     package func removed(_ partition: Partition) {

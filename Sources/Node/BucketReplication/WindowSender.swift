@@ -46,7 +46,7 @@ final class WindowSender: Sendable {
 
     static let maxFrameBytes = 1 << 20
     /// The time after which the transport, too, takes a connection for stalled.
-    private static let callTimeout = Int64.seconds(5)
+    private static let callTimeout = Nanoseconds.seconds(5)
 
     private var now: MonotonicTime { loop.clock.monotonic }
 
@@ -77,7 +77,7 @@ final class WindowSender: Sendable {
         let deadline = update { $0.held.send(append, by: wanted, at: now, through: &outbox) }
         guard let deadline else { return }
         loop.execute { [self] in
-            _ = loop.schedule(after: deadline.delay) { [weak self] in self?.close(deadline.window) }
+            _ = loop.schedule(in: deadline.delay) { [weak self] in self?.close(deadline.window) }
         }
     }
 

@@ -30,7 +30,7 @@ package struct ClientReport: Equatable, Sendable, BinaryCodable {
     package let state: State
     package let error: ErrorCode
     /// The age of the instance's last push.
-    package let ageMilliseconds: Int64
+    package let ageMilliseconds: Milliseconds
     package let intervalMilliseconds: Int32
     package let seriesCount: Int32
     /// Sorted; empty in a list of all instances.
@@ -70,7 +70,7 @@ extension ClientReport {
             if instance.phase == .terminated { .closed } else if instance.isOverdue(at: now) {
                 .unresponsive
             } else { instance.error == .none ? .pushing : .refused }
-        ageMilliseconds = max(0, now - instance.pushedAt) / 1_000_000
+        ageMilliseconds = max(0, now - instance.pushedAt).inMilliseconds
         intervalMilliseconds = instance.intervalMilliseconds
         seriesCount = Int32(instance.series.count)
         guard withValues else { return }

@@ -35,7 +35,7 @@ struct ClientTable: Sendable {
         /// Increases are added up.
         var series: [SeriesKey: (kind: DataPoint.Kind, value: Double)] = [:]
 
-        private var interval: Int64 { Int64(intervalMilliseconds) * 1_000_000 }
+        private var interval: Nanoseconds { Milliseconds(intervalMilliseconds).inNanoseconds }
 
         fileprivate var bytes: Int {
             origin.texts.reduce(512) { $0 + $1.utf8.count }

@@ -9,10 +9,10 @@ import Synchronization
 ///
 /// A hold ends as soon as it would delay another kind of request.
 package struct CoordinatorLookups: Sendable {
-    private static let longestGap = Int64.seconds(10)
+    private static let longestGap = Nanoseconds.seconds(10)
     /// A client that lacks its coordinator asks more often; after a longer pause, a new gap begins.
-    private static let longestPause = Int64.seconds(2)
-    private static let firstLookupDelay = Int64.milliseconds(500)
+    private static let longestPause = Nanoseconds.seconds(2)
+    private static let firstLookupDelay = Nanoseconds.milliseconds(500)
 
     private final class History: ConnectionState {
         enum LastLookup {
@@ -52,7 +52,7 @@ package struct CoordinatorLookups: Sendable {
         let deadline = since + Self.longestGap
         if !isFound, mayHold(client, until: deadline) { metrics.heldLookups.increment() }
         while !isFound, mayHold(client, until: deadline) {
-            await client.loop.sleep(nanoseconds: RunningNodes.pollInterval)
+            await client.loop.sleep(for: RunningNodes.pollInterval)
             isFound = try coordinator().map(nodes.contains) ?? false
         }
         let outcome: History.LastLookup = isFound ? .found : .missed(since...clock.monotonic)
@@ -68,7 +68,7 @@ package struct CoordinatorLookups: Sendable {
         let deadline = client.loop.clock.monotonic + Self.firstLookupDelay
         metrics.heldFirstLookups.increment()
         while mayHold(client, until: deadline) {
-            await client.loop.sleep(nanoseconds: RunningNodes.pollInterval)
+            await client.loop.sleep(for: RunningNodes.pollInterval)
         }
     }
 

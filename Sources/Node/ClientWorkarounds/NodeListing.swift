@@ -9,9 +9,9 @@ import Synchronization
 /// Adapts the brokers and the controller in a Metadata response to a node that has just stopped.
 package struct NodeListing: Sendable {
     /// Long enough for a busy client to notice the stop, and to find the next coordinator.
-    private static let brieflyListed = Int64.seconds(5)
+    private static let brieflyListed = Nanoseconds.seconds(5)
     /// Long enough for a restart, and for a monitor that asks once a minute.
-    private static let longListed = Int64.seconds(120)
+    private static let longListed = Nanoseconds.seconds(120)
 
     let nodes: RunningNodes
     let metrics: WorkaroundMetrics

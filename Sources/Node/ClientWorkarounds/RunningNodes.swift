@@ -8,7 +8,7 @@ import Platform
 /// A closed connection shows the end of a process an election timeout before the metadata does.
 struct RunningNodes: Sendable {
     /// How often a waiting request looks at the nodes and their leaders again.
-    static let pollInterval = Int64.milliseconds(25)
+    static let pollInterval = Nanoseconds.milliseconds(25)
 
     let cache: MetadataCache
     /// `nil` on a standalone node.
@@ -21,7 +21,7 @@ struct RunningNodes: Sendable {
     }
 
     /// Whether the node's last heartbeat is at most this old.
-    func hasRun(_ node: NodeID, within nanoseconds: Int64) -> Bool {
+    func hasRun(_ node: NodeID, within nanoseconds: Nanoseconds) -> Bool {
         node == cache.nodeID || network?.silence(of: node) ?? .max <= nanoseconds
     }
 }

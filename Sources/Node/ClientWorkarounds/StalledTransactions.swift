@@ -9,12 +9,12 @@ import Synchronization
 /// After AddOffsetsToTxn, librdkafka can wait for the group's coordinator without looking for it.
 /// It looks again when any of its connections closes. It then reconnects, and its transaction goes on.
 package final class StalledTransactions: Sendable {
-    private static let timeout = Int64.seconds(2)
+    private static let timeout = Nanoseconds.seconds(2)
     /// For a producer whose connection was closed under the same coordinator before.
     ///
     /// It is probably just slow to commit. This is still well within a transaction's default timeout.
-    private static let repeatedTimeout = Int64.seconds(20)
-    private static let checkInterval = Int64.milliseconds(500)
+    private static let repeatedTimeout = Nanoseconds.seconds(20)
+    private static let checkInterval = Nanoseconds.milliseconds(500)
     private static let maxRemembered = 10_000
 
     private final class Watch: ConnectionState, @unchecked Sendable {
@@ -61,9 +61,12 @@ package final class StalledTransactions: Sendable {
         client.state(Watch.self).replaceTimer(with: nil, on: client.loop)
     }
 
-    private func check(_ transaction: Transaction, of client: ClientConnection, after delay: Int64)
-    {
-        let timer = client.loop.schedule(after: delay) { [self, weak client] in
+    private func check(
+        _ transaction: Transaction,
+        of client: ClientConnection,
+        after delay: Nanoseconds
+    ) {
+        let timer = client.loop.schedule(in: delay) { [self, weak client] in
             guard let client, !client.hasEnded else { return }
             guard isDue(transaction, at: client.loop.clock.monotonic) else {
                 return check(transaction, of: client, after: Self.checkInterval)

@@ -55,7 +55,7 @@ extension ProxyCall {
     func forward(
         to other: NodeID,
         body: JSONValue? = nil,
-        within timeout: Int64
+        within timeout: Nanoseconds
     ) async throws -> AdminResponse {
         var request = request
         if let body { request.body = Array(body.text.utf8) }

@@ -72,9 +72,9 @@ final class ProxyCall: @unchecked Sendable {
         return number
     }
 
-    /// A wait that was asked for in milliseconds, in nanoseconds and within the port's limit.
-    static func wait(_ milliseconds: Int64) -> Int64 {
-        .milliseconds(min(milliseconds, Int64(ProxyLimits.waitMilliseconds)))
+    /// The wait that a client asked for, within the port's limit.
+    static func wait(_ milliseconds: Milliseconds) -> Nanoseconds {
+        min(milliseconds, ProxyLimits.waitMilliseconds).inNanoseconds
     }
 
     /// Parses the body and runs `read` on it, on the worker unless that takes longer than the work.
@@ -165,8 +165,8 @@ final class ProxyCall: @unchecked Sendable {
         )
     }
 
-    func pause(_ nanoseconds: Int64 = RetryWindow.backoff) async {
-        await loop.sleep(nanoseconds: nanoseconds)
+    func pause(_ nanoseconds: Nanoseconds = RetryWindow.backoff) async {
+        await loop.sleep(for: nanoseconds)
     }
 }
 

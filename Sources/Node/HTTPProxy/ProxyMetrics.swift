@@ -64,7 +64,7 @@ final class ProxyMetrics: Sendable {
         }
     }
 
-    func count(_ kind: Route.Kind, status: Int, nanoseconds: Int64) {
+    func count(_ kind: Route.Kind, status: Int, nanoseconds: Nanoseconds) {
         let counters = requests[kind]
         (status < 400 ? counters?.ok : status < 500 ? counters?.refused : counters?.failed)?
             .increment()

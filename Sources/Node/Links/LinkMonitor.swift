@@ -11,12 +11,12 @@ import Synchronization
 /// On every node: turns the state of the partitions that it leads into health, metrics and failures.
 final class LinkMonitor: Sendable {
     private static let maxConditions = 10
-    /// A source that is unresponsive for this many milliseconds is reported, even without an error.
-    private static let maxSilence: Int64 = 30_000
+    /// A source that is unresponsive for this long is reported, even without an error.
+    private static let maxSilence: Milliseconds = 30_000
 
     /// A check reads every partition, so while nothing changes a node with many checks less often.
-    private static let pausePerPartition = Int64.milliseconds(2)
-    private static let longestPause = Int64.seconds(5)
+    private static let pausePerPartition = Nanoseconds.milliseconds(2)
+    private static let longestPause = Nanoseconds.seconds(5)
 
     /// The changes that trigger a check without delay.
     private struct Changes: Equatable {

@@ -22,14 +22,14 @@ package actor LinkService: LoopActor, LinkBackend {
         case promote(KafkaUUID, startedAt: WallTime, isCommitting: Bool)
     }
 
-    private static let monitorInterval = Int64.milliseconds(500)
+    private static let monitorInterval = Nanoseconds.milliseconds(500)
     /// Before a step of a cut-over is tried again; writers may be waiting, so the first are short.
-    private static let retryPauses: [Int64] = [2, 5, 10, 20, 20, 50, 50, 100, 100, 200]
+    private static let retryPauses: [Milliseconds] = [2, 5, 10, 20, 20, 50, 50, 100, 100, 200]
 
     package nonisolated let loop: EventLoop
     private let context: LinkContext
     private let monitor: LinkMonitor
-    private let syncInterval: Int64
+    private let syncInterval: Nanoseconds
     private var followers: [KafkaUUID: (link: ClusterLink, follower: LinkFollower)] = [:]
     private var running: Set<Job> = []
     /// A job without an entry is due.
@@ -51,7 +51,7 @@ package actor LinkService: LoopActor, LinkBackend {
         metrics: MetricsRegistry
     ) {
         loop = cluster.loop
-        syncInterval = .milliseconds(settings.options.syncIntervalMilliseconds)
+        syncInterval = settings.options.syncIntervalMilliseconds.inNanoseconds
         let connector = SourceConnector(published: cluster.published, settings: settings)
         let local = LocalMirrors(
             cluster: cluster,
@@ -132,7 +132,7 @@ package actor LinkService: LoopActor, LinkBackend {
         due = due.filter { wanted.contains($0.key) }
         waits = waits.filter { wanted.contains($0.key) }
         guard let next = due.values.min() else { return }
-        timer = loop.schedule(after: max(1, next - now)) { [weak self] in
+        timer = loop.schedule(in: max(1, next - now)) { [weak self] in
             self?.onLoop { $0.schedule() }
         }
     }
@@ -204,7 +204,7 @@ package actor LinkService: LoopActor, LinkBackend {
         _ advance: @escaping @Sendable () async throws -> [String]
     ) -> Job {
         let attempts = min(waits[job]?.attempts ?? 0, Self.retryPauses.count - 1)
-        run(job, pause: .milliseconds(Self.retryPauses[attempts])) { service in
+        run(job, pause: Self.retryPauses[attempts].inNanoseconds) { service in
             var found: [String]
             do {
                 found = try await advance()
@@ -219,7 +219,7 @@ package actor LinkService: LoopActor, LinkBackend {
 
     private func run(
         _ job: Job,
-        pause: Int64,
+        pause: Nanoseconds,
         _ body: @escaping @Sendable (isolated LinkService) async -> Void
     ) {
         guard due[job] ?? .min <= now, running.insert(job).inserted else { return }
@@ -230,7 +230,7 @@ package actor LinkService: LoopActor, LinkBackend {
         }
     }
 
-    private func finished(_ job: Job, pause: Int64) {
+    private func finished(_ job: Job, pause: Nanoseconds) {
         running.remove(job)
         due[job] = now + pause
         schedule()

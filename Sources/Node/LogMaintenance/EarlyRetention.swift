@@ -10,7 +10,7 @@ import Platform
 final class EarlyRetention: PartitionObserver, @unchecked Sendable {
     // Unchecked: confined to the shard's loop.
     /// The changes within this time share one read of the metadata.
-    private static let delay = Int64.milliseconds(250)
+    private static let delay = Nanoseconds.milliseconds(250)
 
     private weak var shard: PartitionShard?
     private let configurations: CurrentConfigurations
@@ -34,7 +34,7 @@ final class EarlyRetention: PartitionObserver, @unchecked Sendable {
         guard !isScheduled, !due.isEmpty, let loop = shard?.loop else { return }
         isScheduled = true
         Task(executorPreference: loop) { [self] in
-            await loop.sleep(nanoseconds: Self.delay)
+            await loop.sleep(for: Self.delay)
             let groups = due.sorted()
             if shard?.localNode.clusterClock.isStarting == false,
                 let image = await configurations.image()

@@ -20,7 +20,7 @@ final class BrokerFetcher: @unchecked Sendable {
     /// How many full responses may wait for their commit.
     private static let responsesInFlight = 4
     private static let maxWaitMilliseconds: Int32 = 500
-    private static let idlePause = Int64.milliseconds(10)
+    private static let idlePause = Nanoseconds.milliseconds(10)
     /// A partition may always have this many aborted transactions, like one that is produced to.
     private static let guaranteedAborted = 256
 
@@ -45,7 +45,7 @@ final class BrokerFetcher: @unchecked Sendable {
     private var uncommittedBytes = 0
     private let committed = Signal()
     /// How long the source may leave the next request unread (KIP-219).
-    private var throttleTime: Int64 = 0
+    private var throttleTime: Nanoseconds = 0
     /// The link's rate or this node's memory delays the next fetch.
     private(set) var isWaitingForTurn = false
 
@@ -133,7 +133,7 @@ final class BrokerFetcher: @unchecked Sendable {
                 let wait = router.environment.spend(0, of: router.link, rate: rate, at: now)
                 if wait == 0 { return max(min(share, rate / 4), limits.lowerBound) }
                 // The rate may be raised meanwhile.
-                await shard.loop.sleep(nanoseconds: min(max(wait, 1_000_000), .milliseconds(250)))
+                await shard.loop.sleep(for: min(max(wait, .milliseconds(1)), .milliseconds(250)))
             } else {
                 return max(share, limits.lowerBound)
             }
@@ -163,7 +163,7 @@ final class BrokerFetcher: @unchecked Sendable {
         let (hasAdvanced, bytes) = await take(responses, fetchedAt: time)
         finishFetch(sentAt: time, throttle: response.throttleTimeMs, hadSpace: bytes < maxBytes / 2)
         // A source that does not wait for records must not keep the loop busy.
-        if !hasAdvanced { await shard.loop.sleep(nanoseconds: Self.idlePause) }
+        if !hasAdvanced { await shard.loop.sleep(for: Self.idlePause) }
     }
 
     /// Handles the partitions that the response left out.

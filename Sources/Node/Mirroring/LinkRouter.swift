@@ -17,10 +17,10 @@ final class LinkRouter: @unchecked Sendable {
     private typealias Lookup = KafkaClient.OffsetLookup
 
     /// Also lets the partitions that are elected together share one lookup.
-    private static let interval = Int64.milliseconds(50)
+    private static let interval = Nanoseconds.milliseconds(50)
 
     /// Lookups go to the source's brokers in turn, and not all of them stay outdated this long.
-    private static let longestOutdated = Int64.seconds(120)
+    private static let longestOutdated = Nanoseconds.seconds(120)
 
     let link: KafkaUUID
     let shard: PartitionShard
@@ -157,7 +157,7 @@ final class LinkRouter: @unchecked Sendable {
 
     private func run() async {
         while !waiting.isEmpty {
-            await shard.loop.sleep(nanoseconds: Self.interval)
+            await shard.loop.sleep(for: Self.interval)
             let now = now
             let due = waiting.subtracting(lookingUp).compactMap { members[$0]?.mirror }
                 .filter { $0.source.retryAt <= now }.sorted { $0.id < $1.id }

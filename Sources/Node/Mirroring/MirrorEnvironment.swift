@@ -37,14 +37,14 @@ final class MirrorEnvironment: Sendable {
 
     /// Counts fetched bytes against a link's rate; returns the nanoseconds until more may be fetched.
     @discardableResult
-    func spend(_ bytes: Int, of link: KafkaUUID, rate: Int, at now: MonotonicTime) -> Int64 {
+    func spend(_ bytes: Int, of link: KafkaUUID, rate: Int, at now: MonotonicTime) -> Nanoseconds {
         let perNanosecond = Double(max(1, rate)) / 1e9
         return debts.withLock { debts in
             let old = debts[link] ?? Debt(bytes: 0, time: now)
-            let paid = Double(max(0, now - old.time)) * perNanosecond
+            let paid = Double(max(0, now - old.time).rawValue) * perNanosecond
             let left = max(0, old.bytes - paid) + Double(bytes)
             debts[link] = left > 0 ? Debt(bytes: left, time: max(now, old.time)) : nil
-            return Int64(min(left / perNanosecond, 1e18))
+            return Nanoseconds(Int64(min(left / perNanosecond, 1e18)))
         }
     }
 }

@@ -8,13 +8,15 @@ import Platform
 /// The source measures other segments by another clock, so its retention may delete a little more.
 package enum SourceRetention {
     private static let tolerance = 0.1
-    private static let longestSkew: Int64 = 60_000
+    private static let longestSkew: Milliseconds = 60_000
 
     /// Older records may have expired at the source.
-    package static func oldestTimestamp(retainedFor milliseconds: Int64, now: ClusterTime) -> Int64
-    {
-        let skew = min(Int64(Double(milliseconds) * tolerance), longestSkew)
-        return max(0, max(0, now.rawValue) - milliseconds + skew)
+    package static func oldestTimestamp(
+        retainedFor milliseconds: Milliseconds,
+        now: ClusterTime
+    ) -> Int64 {
+        let skew = min(Milliseconds(Int64(Double(milliseconds.rawValue) * tolerance)), longestSkew)
+        return max(0, max(0, now) - milliseconds + skew).rawValue
     }
 
     /// Whether `retention.bytes` may have deleted the records before so many bytes.
@@ -25,10 +27,10 @@ package enum SourceRetention {
 
 /// Computes what a mirror's retention would delete, if it applied; used on the partition's loop.
 struct MirrorRetention {
-    private static let lookupTimeout = Int64.seconds(10)
+    private static let lookupTimeout = Nanoseconds.seconds(10)
 
     /// -1 for no limit.
-    var milliseconds: Int64
+    var milliseconds: Milliseconds
     var bytes: Int64
     private let partition: Partition
     private let shard: PartitionShard
@@ -45,7 +47,7 @@ struct MirrorRetention {
     private var clock: ClusterClock { shard.localNode.clusterClock }
 
     /// A node whose clock is in doubt treats no record as expired.
-    private var maxAge: Int64 {
+    private var maxAge: Milliseconds {
         milliseconds >= 0 && clock.mayExpire(after: milliseconds) ? milliseconds : -1
     }
 

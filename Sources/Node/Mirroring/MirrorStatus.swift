@@ -96,7 +96,7 @@ struct CopyMeter {
         var offsets: Int64 = 0
     }
 
-    private static let interval = Int64.seconds(5)
+    private static let interval = Nanoseconds.seconds(5)
 
     private var total: Reading
     private var older: Reading
@@ -116,7 +116,7 @@ struct CopyMeter {
 
     mutating func report(to status: inout MirrorStatus, at now: MonotonicTime) {
         add(bytes: 0, offsets: 0, at: now)
-        let milliseconds = max(1_000, (now - older.time) / 1_000_000)
+        let milliseconds = max(1_000, (now - older.time).inMilliseconds.rawValue)
         (status.copiedBytes, status.copiedOffsets) = (total.bytes, total.offsets)
         status.bytesPerSecond = (total.bytes - older.bytes) * 1_000 / milliseconds
         status.offsetsPerSecond = (total.offsets - older.offsets) * 1_000 / milliseconds

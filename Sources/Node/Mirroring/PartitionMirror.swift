@@ -25,7 +25,7 @@ final class PartitionMirror: @unchecked Sendable {
     private let clusterClock: ClusterClock
     /// When this leader last appended a batch, or began to lead.
     private var appendedAt: MonotonicTime
-    private let retentionCheckMilliseconds: Int64
+    private let retentionCheckMilliseconds: Milliseconds
     private var meter: CopyMeter
 
     init(
@@ -39,7 +39,7 @@ final class PartitionMirror: @unchecked Sendable {
         self.topic = topic
         (clock, clusterClock) = (shard.loop.clock, shard.localNode.clusterClock)
         appendedAt = clock.monotonic
-        retentionCheckMilliseconds = shard.expiry.retentionNanoseconds / 1_000_000
+        retentionCheckMilliseconds = shard.expiry.retentionNanoseconds.inMilliseconds
         writer = MirrorWriter(partition, linkID: topic.linkID, epoch: epoch, clock: clock)
         lineage = SourceLineage(writer, published: shard.localNode.published)
         start = StartFollower(writer, lineage, warnings: startWarnings, on: shard)
@@ -126,9 +126,9 @@ final class PartitionMirror: @unchecked Sendable {
             && completenessInterval ?? .max >= retentionCheckMilliseconds
     }
 
-    /// The interval, in milliseconds, at which a compacted partition saves when it was last
+    /// The interval at which a compacted partition saves when it was last
     /// complete.
-    private var completenessInterval: Int64? {
+    private var completenessInterval: Milliseconds? {
         partition.configuration.compaction.map { max($0.deleteRetentionMilliseconds / 8, 1_000) }
     }
 
@@ -244,14 +244,14 @@ final class PartitionMirror: @unchecked Sendable {
     }
 
     /// Returns the intake's first offset without a record, if a tombstone there would matter.
-    private func hole(in intake: MirrorIntake) -> (offset: Offset, limit: Int64)? {
+    private func hole(in intake: MirrorIntake) -> (offset: Offset, limit: Milliseconds)? {
         guard let removed = intake.firstRemoved, hasRecords, !isOvertaken,
             let limit = partition.configuration.compaction?.deleteRetentionMilliseconds
         else { return nil }
         return (removed, limit)
     }
 
-    private func wasBehind(for limit: Int64) -> Bool {
+    private func wasBehind(for limit: Milliseconds) -> Bool {
         let time = max(checkpoint?.completeAt ?? 0, source.completeAt)
         return hasPassed(limit, since: time, monotonic: source.completeSince ?? appendedAt)
             // After the clock was set back, the elapsed time is unknown.
@@ -261,7 +261,11 @@ final class PartitionMirror: @unchecked Sendable {
     /// Whether any clock shows more than `limit` milliseconds since a moment.
     ///
     /// The system clock can be set back, and the monotonic one stops while a machine is suspended.
-    private func hasPassed(_ limit: Int64, since time: WallTime, monotonic: MonotonicTime) -> Bool {
+    private func hasPassed(
+        _ limit: Milliseconds,
+        since time: WallTime,
+        monotonic: MonotonicTime
+    ) -> Bool {
         time < clock.wall - limit
             || Uptime(monotonic.rawValue / 1_000_000) < clock.uptime - limit
     }
@@ -269,7 +273,7 @@ final class PartitionMirror: @unchecked Sendable {
     /// Whether any clock shows more than `limit` milliseconds since a transaction began.
     ///
     /// The cluster's time misses a suspension of the machine, so the system clock counts too.
-    private func mayBeOlder(_ began: ClusterTime, than limit: Int64) -> Bool {
+    private func mayBeOlder(_ began: ClusterTime, than limit: Milliseconds) -> Bool {
         began < clusterClock.now - limit
             || hasPassed(limit, since: WallTime(began.rawValue), monotonic: appendedAt)
     }

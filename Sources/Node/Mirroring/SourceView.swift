@@ -34,13 +34,13 @@ final class SourceView {
         case failed(MirrorFailure)
     }
 
-    private static let backoffLimits = Int64.milliseconds(100)...Int64.seconds(3)
+    private static let backoffLimits = Nanoseconds.milliseconds(100)...Nanoseconds.seconds(3)
     /// In characters; a source may send any text.
     private static let longestReason = 500
     /// An idle partition is fetched twice a second.
-    private static let freshness = Int64.seconds(5)
+    private static let freshness = Nanoseconds.seconds(5)
     /// A source may need a while to read from its bucket.
-    private static let longestEmptiness = Int64.seconds(10)
+    private static let longestEmptiness = Nanoseconds.seconds(10)
 
     /// Where a copy that has not begun will begin.
     var origin: Offset?
@@ -70,7 +70,7 @@ final class SourceView {
 
     private var delay: String?
     private(set) var retryAt: MonotonicTime = .min
-    private var backoff: Int64 = 0
+    private var backoff: Nanoseconds = 0
     private var health = Health.healthy
 
     /// While the partition is idle: replaces a call of ``recordContact(at:now:logEnd:)`` per

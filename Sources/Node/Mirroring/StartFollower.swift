@@ -19,7 +19,7 @@ import RaftRuntime
 final class StartFollower: @unchecked Sendable {
     // Unchecked: confined to the partition's loop.
 
-    private static let retryInterval = Int64.seconds(1)
+    private static let retryInterval = Nanoseconds.seconds(1)
 
     private let writer: MirrorWriter
     private weak var shard: PartitionShard?
@@ -182,7 +182,7 @@ final class StartFollower: @unchecked Sendable {
     }
 
     /// After an undo the operator has as long to repair the source, or to fail over, as for the undo.
-    private func mustKeep(before target: Offset, undoRetention: Int64) -> Bool {
+    private func mustKeep(before target: Offset, undoRetention: Milliseconds) -> Bool {
         if writer.start < history.divergedAt { return true }
         guard history.undoneAt > 0 else { return false }
         return target <= history.hiddenBefore || !clock.mayExpire(after: undoRetention)

@@ -29,8 +29,8 @@ final class TombstoneAudit {
     /// With more suspects, the rest of the log gets a pass of its own.
     private static let maxSuspects = 100_000
     private static let attemptsPerStep = 10
-    private static let pause = Int64.milliseconds(100)
-    private static let longestSilence = Int64.seconds(60)
+    private static let pause = Nanoseconds.milliseconds(100)
+    private static let longestSilence = Nanoseconds.seconds(60)
 
     private let mirror: PartitionMirror
     private let own: OwnRecords
@@ -101,7 +101,7 @@ final class TombstoneAudit {
             } catch {
                 failure = "\(error)"
             }
-            await loop.sleep(nanoseconds: 10 * Self.pause)
+            await loop.sleep(for: 10 * Self.pause)
         }
         throw Interruption(description: failure)
     }
@@ -129,7 +129,7 @@ final class TombstoneAudit {
             let now = loop.clock.monotonic
             let wait = environment.spend(records.count, of: link, rate: rate, at: now)
             // Twice as long, so that the copying gets its turns.
-            await loop.sleep(nanoseconds: 2 * min(wait, Self.longestSilence))
+            await loop.sleep(for: 2 * min(wait, Self.longestSilence))
         }
         return records
     }
@@ -190,7 +190,7 @@ final class TombstoneAudit {
             if caughtUp > began { return }
             guard loop.clock.monotonic < mirror.source.endSeenAt + Self.longestSilence
             else { throw Interruption(description: "the source does not respond") }
-            await loop.sleep(nanoseconds: Self.pause)
+            await loop.sleep(for: Self.pause)
         }
     }
 
@@ -214,7 +214,7 @@ final class TombstoneAudit {
 /// Runs the audits of one loop's partitions of a link, one at a time; confined to that loop.
 final class AuditQueue: @unchecked Sendable {
     // Unchecked: confined to the shard's loop.
-    private static let retryPause = Int64.seconds(3)
+    private static let retryPause = Nanoseconds.seconds(3)
 
     private var queue: [PartitionMirror] = []
     private var queued: Set<ObjectIdentifier> = []
@@ -249,7 +249,7 @@ final class AuditQueue: @unchecked Sendable {
         } catch {
             guard mirror.wantsRecords else { return }
             router.warn("the search for missed tombstones is delayed", mirror, "\(error)")
-            await router.shard.loop.sleep(nanoseconds: Self.retryPause)
+            await router.shard.loop.sleep(for: Self.retryPause)
         }
     }
 }

@@ -54,8 +54,8 @@ package struct NodeCaller: Sendable, Hashable, BinaryCodable {
 struct RemoteRequest: Sendable, Equatable, BinaryCodable {
     let connection: UInt64
     let caller: NodeCaller
-    /// How long the request may wait for its quota, in nanoseconds.
-    let quotaTimeout: Int64
+    /// How long the request may wait for its quota.
+    let quotaTimeout: Nanoseconds
     let frame: ByteSlice
 
     static let layout = Layout(

@@ -70,7 +70,7 @@ final class ClientSessions: LongCallHandler, NodeCallHandler, @unchecked Sendabl
     func serve(
         _ frame: ByteSlice,
         in session: InternalSession,
-        quotaTimeout: Int64
+        quotaTimeout: Nanoseconds
     ) async -> SessionOutcome {
         guard let outcome = await session.serve(frame, quotaTimeout: quotaTimeout) else {
             return .overQuota

@@ -6,12 +6,14 @@ import Platform
 /// for `lifetime`, or until it has `limit` values.
 package struct IdleCache<Key: Hashable, Value> {
     private let limit: Int
-    private let lifetime: Int64
+    private let lifetime: Nanoseconds
     private var current: [Key: Value] = [:]
     private var previous: [Key: Value] = [:]
     private var began = MonotonicTime(0)
 
-    package init(limit: Int, lifetime: Int64) { (self.limit, self.lifetime) = (limit, lifetime) }
+    package init(limit: Int, lifetime: Nanoseconds) {
+        (self.limit, self.lifetime) = (limit, lifetime)
+    }
 
     package mutating func value(of key: Key, at now: MonotonicTime, make: () -> Value) -> Value {
         if now - began >= lifetime || current.count >= limit {

@@ -1,4 +1,5 @@
 import Bytes
+import Platform
 
 /// The services that other nodes reach through ``LongCalls``; the numbers are on the wire.
 package enum LongService: UInt8, Sendable {
@@ -10,7 +11,7 @@ package enum LongService: UInt8, Sendable {
 /// One call between nodes, of the several that make up a long call.
 struct LongCallPart: Sendable, Equatable, BinaryCodable {
     enum Kind: Sendable, Equatable {
-        case request(service: UInt8, timeout: Int64)
+        case request(service: UInt8, timeout: Nanoseconds)
         case response
         /// From the caller, who no longer waits.
         case cancellation

@@ -59,9 +59,9 @@ package final class LongCalls: NodeCallHandler, @unchecked Sendable {
     private static let maxPayloadBytes = 128 << 20
     private static let maxServed = 65_536
     private static let maxPartsInFlight = 128
-    private static let partTimeout = Int64.seconds(5)
-    private static let longestTimeout = Int64.seconds(300)
-    private static let checkInterval = Int64.milliseconds(100)
+    private static let partTimeout = Nanoseconds.seconds(5)
+    private static let longestTimeout = Nanoseconds.seconds(300)
+    private static let checkInterval = Nanoseconds.milliseconds(100)
 
     private let cluster: ClusterState
     private let platform: any HostPlatform
@@ -99,7 +99,7 @@ package final class LongCalls: NodeCallHandler, @unchecked Sendable {
         _ service: LongService,
         _ payload: ByteRope,
         at node: NodeID,
-        within timeout: Int64,
+        within timeout: Nanoseconds,
         _ cancellation: Cancellation
     ) async throws(Failure) -> (id: UInt64, response: ByteSlice) {
         cluster.loop.preconditionInEventLoop()
@@ -212,7 +212,7 @@ package final class LongCalls: NodeCallHandler, @unchecked Sendable {
 
     // MARK: Deadlines
 
-    private func begin(with node: NodeID, timeout: Int64) -> Call {
+    private func begin(with node: NodeID, timeout: Nanoseconds) -> Call {
         if !isChecking { scheduleCheck() }
         return Call(
             deadline: cluster.loop.clock.monotonic + min(max(0, timeout), Self.longestTimeout),
@@ -222,7 +222,7 @@ package final class LongCalls: NodeCallHandler, @unchecked Sendable {
 
     private func scheduleCheck() {
         isChecking = true
-        _ = cluster.loop.schedule(after: Self.checkInterval) { [weak self] in self?.check() }
+        _ = cluster.loop.schedule(in: Self.checkInterval) { [weak self] in self?.check() }
     }
 
     /// Ends the calls whose time is over, or whose other node has stopped or restarted.

@@ -133,7 +133,7 @@ extension ClusterClient {
         _ request: Request,
         version: Int16,
         at node: NodeID,
-        timeout: Int64? = nil,
+        timeout: Nanoseconds? = nil,
         decoder: Worker? = nil,
         unless cancellation: Cancellation? = nil
     ) async throws(ClientError) -> Request.Response {

@@ -60,7 +60,7 @@ final class NodeConnection: BrokerConnection {
     func exchange(
         _ frame: ByteRope,
         of api: APIKey,
-        timeout: Int64
+        timeout: Nanoseconds
     ) async throws(ClientError) -> ByteSlice {
         guard isOpen, let bytes = frame.joined()?.dropFirst(4) else {
             throw .disconnected(address, request: nil)
@@ -89,7 +89,7 @@ final class NodeConnection: BrokerConnection {
 
     private func send(
         _ frame: ByteSlice,
-        timeout: Int64
+        timeout: Nanoseconds
     ) async throws(LongCalls.Failure) -> SessionOutcome {
         let quotaTimeout = timeout / 4
         switch route {
@@ -120,7 +120,7 @@ final class NodeConnection: BrokerConnection {
     private func forward(
         _ frame: ByteSlice,
         to node: NodeID,
-        timeout: Int64
+        timeout: Nanoseconds
     ) async throws(LongCalls.Failure) -> SessionOutcome {
         guard caller.port == .console, let network = clients.cluster.network else { throw .notSent }
         let request = ForwardedRequest(from: caller.identity, frame: frame)

@@ -6,7 +6,7 @@ import Synchronization
 /// Unlike a ``LogLimiter`` it allows a burst, since each line is about a different event.
 package final class EventLog: Sendable {
     static let linesPerPeriod = 100
-    private static let period = Int64.seconds(10)
+    private static let period = Nanoseconds.seconds(10)
 
     private struct Budget {
         var end = MonotonicTime.min

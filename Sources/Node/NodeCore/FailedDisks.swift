@@ -23,15 +23,15 @@ package final class FailedDisks: Sendable {
     }
 
     /// A node repeats its report every second; without that it has recovered, or is down.
-    private static let lifetime = Int64.seconds(4)
+    private static let lifetime = Nanoseconds.seconds(4)
 
     private let clock: any Clock
     private let reports = Mutex<[NodeID: (failure: Failure, at: MonotonicTime)]>([:])
 
     package init(clock: any Clock) { self.clock = clock }
 
-    /// Notes that the node's disk has been unusable for so many nanoseconds.
-    package func note(_ reason: String, of node: NodeID, lasting nanoseconds: Int64) {
+    /// Notes that the node's disk has been unusable for so long.
+    package func note(_ reason: String, of node: NodeID, lasting nanoseconds: Nanoseconds) {
         let now = clock.monotonic
         reports.withLock { $0[node] = (Failure(reason: reason, since: now - nanoseconds), now) }
     }

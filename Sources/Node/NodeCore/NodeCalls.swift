@@ -1,5 +1,6 @@
 import Bytes
 import KafkaProtocol
+import Platform
 import RaftRuntime
 
 /// A call between nodes: its operation, and the layouts of its request and its response.
@@ -31,7 +32,7 @@ package protocol NodeCalls: Sendable {
         _ node: NodeID,
         _ operation: NodeOperation,
         _ payload: ByteRope,
-        within nanoseconds: Int64
+        within nanoseconds: Nanoseconds
     ) async throws(PeerCallError) -> ByteSlice
 }
 
@@ -41,7 +42,7 @@ extension NodeCalls {
         _ call: NodeCall<Request, Response>,
         _ request: Request,
         to node: NodeID,
-        within nanoseconds: Int64
+        within nanoseconds: Nanoseconds
     ) async throws(NodeCallError) -> Response {
         var writer = ByteWriter(capacity: 128)
         call.request.write(request, &writer)

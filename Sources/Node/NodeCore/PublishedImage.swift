@@ -61,7 +61,7 @@ package final class PublishedImage: Sendable {
     /// Returns once a published image satisfies `holds`, or the time is up.
     package func wait(
         on loop: EventLoop,
-        nanoseconds: Int64,
+        nanoseconds: Nanoseconds,
         until holds: @escaping @Sendable (MetadataImage) -> Bool
     ) async {
         let signal = Signal()
@@ -71,7 +71,7 @@ package final class PublishedImage: Sendable {
             return false
         }
         guard !isOver else { return }
-        let timer = loop.schedule(after: nanoseconds) { signal.fire() }
+        let timer = loop.schedule(in: nanoseconds) { signal.fire() }
         await signal.wait()
         timer.cancel()
         state.withLock { $0.waiters.removeAll { $0.signal === signal } }

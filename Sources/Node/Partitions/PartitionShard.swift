@@ -134,10 +134,10 @@ package actor PartitionShard: LoopActor {
 
     // MARK: The coarse clock
 
-    private static let sweepInterval = Int64.milliseconds(100)
+    private static let sweepInterval = Nanoseconds.milliseconds(100)
     /// The sweep interval while no produce waits and the disk has free space.
-    private static let restingInterval = Int64.seconds(1)
-    private static let fullDiskRetentionInterval = Int64.seconds(5)
+    private static let restingInterval = Nanoseconds.seconds(1)
+    private static let fullDiskRetentionInterval = Nanoseconds.seconds(5)
 
     /// Starts the periodic sweep for produce timeouts, retention and the handling of a full disk.
     package func startSweeping() {
@@ -145,9 +145,9 @@ package actor PartitionShard: LoopActor {
         planSweep(after: Self.sweepInterval)
     }
 
-    private func planSweep(after delay: Int64) {
+    private func planSweep(after delay: Nanoseconds) {
         sweepTimer?.cancel()
-        sweepTimer = loop.schedule(after: delay) { [weak self] in
+        sweepTimer = loop.schedule(in: delay) { [weak self] in
             self?.onLoop { $0.sweep() }
         }
     }
@@ -525,7 +525,7 @@ package actor PartitionShard: LoopActor {
     }
 
     /// Stops background work, and flushes as much as the time allows.
-    package func stop(within nanoseconds: Int64) async {
+    package func stop(within nanoseconds: Nanoseconds) async {
         for observer in features.observers { observer.stop() }
         directWriter.stop()
         scheduler.stop()
@@ -536,7 +536,7 @@ package actor PartitionShard: LoopActor {
     /// Flushes all partitions to segments, so that the next start has nothing to replay.
     ///
     /// The partitions with the most unflushed bytes go first, in case the time runs out.
-    func flushAll(within nanoseconds: Int64 = .max) async {
+    func flushAll(within nanoseconds: Nanoseconds = .max) async {
         let mostFirst = partitions.values.sorted {
             ($1.log.unflushedBytes, $0.groupID) < ($0.log.unflushedBytes, $1.groupID)
         }

@@ -10,8 +10,8 @@ import SchemaRegistry
 /// Callers that wait at the same time share one round of reads.
 actor RegistryFollower: LoopActor {
     /// How long to wait for a leader, or for a read to make progress.
-    static let timeout = Int64.seconds(10)
-    static let pause = Int64.milliseconds(20)
+    static let timeout = Nanoseconds.seconds(10)
+    static let pause = Nanoseconds.milliseconds(20)
     /// After this long without a read, unseen tombstones might soon be compacted away.
     private static let longestAbsence = SchemasTopic.tombstoneMilliseconds / 2
 
@@ -155,7 +155,7 @@ actor RegistryFollower: LoopActor {
             case .mismatch:
                 try await startOver(in: groupID)
                 target = nil
-            case .refused, .unknown: await loop.sleep(nanoseconds: Self.pause)
+            case .refused, .unknown: await loop.sleep(for: Self.pause)
             }
             guard !isStopped, loop.clock.monotonic < deadline else {
                 throw RegistryError(

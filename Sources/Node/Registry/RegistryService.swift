@@ -46,12 +46,12 @@ package struct RegistryCaller: Sendable {
 ///
 /// A decision that needs parsing or comparing returns jobs, and is made again once they have run.
 package actor RegistryService: LoopActor {
-    private static let followInterval = Int64.seconds(1)
+    private static let followInterval = Nanoseconds.seconds(1)
     /// Lets other nodes write: the leader's own changes would otherwise always come first.
-    private static let yieldPause = Int64.milliseconds(10)
+    private static let yieldPause = Nanoseconds.milliseconds(10)
     private static let maxBatchBytes = 7 << 20
     /// After this long, a request begins no more jobs.
-    private static let jobTimeout = Int64.seconds(20)
+    private static let jobTimeout = Nanoseconds.seconds(20)
 
     /// A request's jobs so far.
     private struct Work {
@@ -155,8 +155,8 @@ package actor RegistryService: LoopActor {
 
     // MARK: In the background
 
-    private func scheduleFollowing(after delay: Int64) {
-        _ = loop.schedule(after: delay) { [weak self] in
+    private func scheduleFollowing(after delay: Nanoseconds) {
+        _ = loop.schedule(in: delay) { [weak self] in
             guard let self else { return }
             Task(executorPreference: loop) { await self.follow() }
         }
@@ -410,7 +410,7 @@ package actor RegistryService: LoopActor {
                 // Reads catch up by themselves, except for ids that a deletion or an alias changes.
                 if request.method != "POST" { _ = await follower.catchUp(confirms: false) }
                 if response.status == .doneBeforeOthers {
-                    await loop.sleep(nanoseconds: Self.yieldPause)
+                    await loop.sleep(for: Self.yieldPause)
                 }
                 return decision.response
             case .unknown:
@@ -418,10 +418,10 @@ package actor RegistryService: LoopActor {
                 cause = response.error.name
             case .refused: cause = response.error.name
             case .mismatch:
-                await loop.sleep(nanoseconds: Self.yieldPause / 5)
+                await loop.sleep(for: Self.yieldPause / 5)
                 continue
             }
-            await loop.sleep(nanoseconds: RegistryFollower.pause)
+            await loop.sleep(for: RegistryFollower.pause)
         }
         if let uncertain { auditChange(uncertain, request, caller, "outcome unknown") }
         let outcome = uncertain == nil ? "was not made" : "may have been made"

@@ -119,7 +119,7 @@ package final class SchemaLog: NodeCallHandler {
         _ request: Request,
         to leader: NodeID
     ) async -> Response {
-        let timeout = Int64.milliseconds(Int64(Self.timeoutMilliseconds) + 500)
+        let timeout = Nanoseconds.milliseconds(Int64(Self.timeoutMilliseconds) + 500)
         let response = try? await localNode.calls()?.send(
             call,
             request,

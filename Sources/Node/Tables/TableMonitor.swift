@@ -10,7 +10,7 @@ package struct WriterReading: Sendable, BinaryCodable {
     let topicID: KafkaUUID
     /// How long the table has lacked records beyond `iceberg.target.lag.ms`; 0 if it is on time, and
     /// `nil` until the writer knows.
-    package let overdueMilliseconds: Int64?
+    package let overdueMilliseconds: Milliseconds?
     /// Why the table does not advance, or does so only in part; a passing failure is left out.
     package let failure: String?
 
@@ -28,7 +28,7 @@ final class TableMonitor: Sendable {
     }
 
     /// How long the health names a gap or a move.
-    private static let warningMilliseconds: Int64 = 7 * 86_400_000
+    private static let warningMilliseconds: Milliseconds = 7 * 86_400_000
     private static let maxWarningsPerKind = 20
     private static let gapsPerWarning = 8
     /// The tables beyond this number, which are those least overdue, have no series.
@@ -55,7 +55,7 @@ final class TableMonitor: Sendable {
             "chronik_table_overdue_seconds",
             "How long the table has lacked records beyond its target lag."
         ) {
-            $0.writer.overdueMilliseconds.map { $0 / 1_000 }
+            $0.writer.overdueMilliseconds.map { $0.wholeSeconds }
         }
         gauge("chronik_table_rows", "Rows of the table.") { $0.progress?.totals.rows ?? 0 }
         gauge("chronik_table_error_rows", "Rows of the table that have a kafka_error.") {
@@ -143,9 +143,9 @@ extension TableGap {
 
 extension TableWriter {
     /// A failure counts once it has lasted this long, which an election does not.
-    private static let failureDelay = Int64.seconds(5)
+    private static let failureDelay = Nanoseconds.seconds(5)
     /// A round that is this late counts as a failure, since a store may not respond at all.
-    private static let roundTimeout = Int64.seconds(30)
+    private static let roundTimeout = Nanoseconds.seconds(30)
 
     /// `nil` for a topic that is deleted, or has no table and asks for none.
     func reading(in image: MetadataImage) -> TableMonitor.Entry? {
@@ -154,13 +154,13 @@ extension TableWriter {
             return nil
         }
         let (now, lag) = (
-            node.now, Int64.milliseconds(TableSettings(topic.configs).lagMilliseconds)
+            node.now, TableSettings(topic.configs).lagMilliseconds.inNanoseconds
         )
         var failure = status.failure.flatMap { now - $0.since >= Self.failureDelay ? $0.text : nil }
         if failure == nil, now - status.checkedAt > lag + Self.roundTimeout {
             failure = "its commit does not end; check the object store, and the other tables"
         }
-        let overdue = max(0, now - status.completeAt - lag) / .milliseconds(1)
+        let overdue = max(0, now - status.completeAt - lag).inMilliseconds
         return TableMonitor.Entry(
             topic: topic.name,
             writer: WriterReading(

@@ -5,9 +5,9 @@ import Platform
 package struct TableOptions: Sendable {
     package var upkeep = Upkeep()
     /// Between two searches of a table's folder for files that are no longer needed.
-    package var sweepInterval = Int64.seconds(600)
+    package var sweepInterval = Nanoseconds.seconds(600)
     /// How long a table keeps all its files after a rollback, which may have been a mistake.
-    package var rollbackGraceMilliseconds: Int64 = 86_400_000
+    package var rollbackGraceMilliseconds: Milliseconds = 86_400_000
 
     package init() {}
 }

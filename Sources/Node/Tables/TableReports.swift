@@ -31,7 +31,7 @@ package final class TableReports: NodeCallHandler {
         request: .constant(()),
         response: [WriterReading].layout
     )
-    private static let timeout = Int64.seconds(2)
+    private static let timeout = Nanoseconds.seconds(2)
 
     private let node: TableNode
     private let monitor: TableMonitor

@@ -44,7 +44,7 @@ package final class TableService: @unchecked Sendable {
 
     private enum State { case idle, ticking, stopped }
 
-    static let tick = Int64.milliseconds(200)
+    static let tick = Nanoseconds.milliseconds(200)
     private static let ticksPerReport = 5
 
     package let reports: TableReports
@@ -134,7 +134,7 @@ package final class TableService: @unchecked Sendable {
         }
         ticks += 1
         guard !topics.isEmpty else { return (state, ticks) = (.idle, 0) }
-        _ = node.cluster.loop.schedule(after: Self.tick) { [weak self] in self?.check() }
+        _ = node.cluster.loop.schedule(in: Self.tick) { [weak self] in self?.check() }
     }
 
     private func measureDisk() {

@@ -4,8 +4,8 @@ import Platform
 
 /// Paces the attempts to reach leaders, for long enough to outlast an election or a transfer.
 struct LeaderRetries {
-    private static let duration = Int64.seconds(5)
-    private static let interval = Int64.milliseconds(200)
+    private static let duration = Nanoseconds.seconds(5)
+    private static let interval = Nanoseconds.milliseconds(200)
 
     private let loop: EventLoop
     private let deadline: MonotonicTime
@@ -22,7 +22,7 @@ struct LeaderRetries {
     mutating func pause() async -> Bool {
         guard !hasRetried || loop.clock.monotonic < deadline else { return false }
         hasRetried = true
-        await loop.sleep(nanoseconds: Self.interval)
+        await loop.sleep(for: Self.interval)
         return true
     }
 }

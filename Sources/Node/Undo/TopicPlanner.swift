@@ -193,7 +193,7 @@ struct TopicPlanner {
         guard let topic = image.storedTopic(act.topicID),
             case let age = image.clusterConfiguration(of: topic).retentionMilliseconds, age >= 0
         else { return }
-        let retention = ConfigUnits.spoken(milliseconds: age)
+        let retention = ConfigUnits.spoken(age)
         plan.details.append(
             "Its retention of \(retention) kept running, so older records may be gone."
         )
@@ -333,7 +333,7 @@ struct TopicPlanner {
         if let number = Int64(value), number < 0 {
             value += " (no limit)"
         } else if previous.key.hasSuffix(".ms"), let number = Int64(value) {
-            value += " (\(ConfigUnits.spoken(milliseconds: number)))"
+            value += " (\(ConfigUnits.spoken(Milliseconds(number))))"
         }
         return "\(previous.key) is \(value) again."
     }

@@ -19,11 +19,11 @@ package actor UndoKeeper: LoopActor, MetadataObserver {
     }
 
     private static let log = Logger("undo")
-    private static let retryInterval = Int64.milliseconds(400)
+    private static let retryInterval = Nanoseconds.milliseconds(400)
     /// The longest time between two checks, so that a change of the clock is noticed.
-    private static let maxInterval = Int64.seconds(30)
+    private static let maxInterval = Nanoseconds.seconds(30)
     /// Above the default of `transaction.max.timeout.ms`.
-    private static let transactionTimeout = Int64.seconds(16 * 60)
+    private static let transactionTimeout = Nanoseconds.seconds(16 * 60)
 
     package nonisolated let loop: EventLoop
     private let cluster: ClusterState
@@ -79,7 +79,7 @@ package actor UndoKeeper: LoopActor, MetadataObserver {
                 delay = min(delay, mayExpire ? .milliseconds(min(left, 3_600_000)) : .seconds(1))
             }
         }
-        timer = loop.schedule(after: delay) { [weak self] in self?.onLoop { $0.check() } }
+        timer = loop.schedule(in: delay) { [weak self] in self?.onLoop { $0.check() } }
     }
 
     private func start(_ job: Job) {
@@ -94,7 +94,7 @@ package actor UndoKeeper: LoopActor, MetadataObserver {
             case .erase: await erase()
             case .undo(let topicID): await undoActs(of: topicID)
             }
-        if !isDone { await loop.sleep(nanoseconds: Self.retryInterval) }
+        if !isDone { await loop.sleep(for: Self.retryInterval) }
         running.remove(job)
         check()
     }

@@ -9,7 +9,7 @@ import Security
 
 /// Lists, plans, undoes and purges acts, on any node; its callers check the ACLs of a plan.
 package struct UndoService: Sendable {
-    private static let pollInterval = Int64.milliseconds(20)
+    private static let pollInterval = Nanoseconds.milliseconds(20)
 
     private let cluster: ClusterState
     private let parts: UndoParts
@@ -20,7 +20,7 @@ package struct UndoService: Sendable {
     }
 
     /// Milliseconds for which an act can be undone; 0 if none is kept.
-    package var retention: Int64 { cluster.image.undoRetention }
+    package var retention: Milliseconds { cluster.image.undoRetention }
 
     /// The acts of a topic or group, or all; oldest first.
     ///
@@ -236,7 +236,7 @@ package struct UndoService: Sendable {
         _ plan: UndoPlan,
         acceptingMissing: Bool = false,
         by principal: String? = nil,
-        within timeout: Int64 = .seconds(20)
+        within timeout: Nanoseconds = .seconds(20)
     ) async throws(MetadataError) -> UndoProgress {
         guard plan.missing.isEmpty || acceptingMissing else {
             throw .init(
@@ -279,7 +279,7 @@ package struct UndoService: Sendable {
     package func purge(
         _ plan: UndoPlan,
         and others: [UndoPlan] = [],
-        within timeout: Int64 = .seconds(20)
+        within timeout: Nanoseconds = .seconds(20)
     ) async throws(MetadataError) -> UndoProgress {
         var begun: [(plan: UndoPlan, id: Int64)] = []
         for plan in [plan] + others {
@@ -311,7 +311,11 @@ package struct UndoService: Sendable {
     }
 
     /// Waits until no act of the plan is being undone or purged any more.
-    private func hasEnded(_ plan: UndoPlan, from id: Int64, within timeout: Int64) async -> Bool {
+    private func hasEnded(
+        _ plan: UndoPlan,
+        from id: Int64,
+        within timeout: Nanoseconds
+    ) async -> Bool {
         let (loop, ids) = (cluster.loop, plan.acts.compactMap { Int64($0) })
         let deadline = loop.clock.monotonic + timeout
         func isCopyKept(_ act: UndoAct) -> Bool {
@@ -323,7 +327,7 @@ package struct UndoService: Sendable {
         }
         while !isOver(cluster.image.undo) {
             guard loop.clock.monotonic < deadline else { return false }
-            await loop.sleep(nanoseconds: Self.pollInterval)
+            await loop.sleep(for: Self.pollInterval)
         }
         return true
     }

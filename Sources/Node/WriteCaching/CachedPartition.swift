@@ -18,7 +18,7 @@ final class CachedPartition: EntryCachePolicy {
     static let maxOffsets: Int64 = 1_000_000
 
     /// Cached entries of this age are flushed; at twice the age they are written to the WAL.
-    private static let flushAge = Int64.milliseconds(2 * TopicWriteCaching.syncMilliseconds / 5)
+    private static let flushAge = (2 * TopicWriteCaching.syncMilliseconds / 5).inNanoseconds
     /// Fewer bytes cost less in the WAL's shared sync than in a flush of their own.
     private static let leastFlushBytes = 64 << 10
     /// A start writes a replica's cached entries to the WAL in one batch, whose size is limited.

@@ -42,7 +42,7 @@ final class LossRecorder: LeadershipGate {
                     return try entry.map { entry throws(RaftError) in try replica.propose(entry) }
                 }
             } catch {
-                await loop.sleep(nanoseconds: .milliseconds(100))
+                await loop.sleep(for: .milliseconds(100))
             }
             guard isDone, partition.isElected(in: term) else { continue }
             report(partition)

@@ -13,7 +13,7 @@ import RaftRuntime
 /// applies that entry (docs/decisions/0104-write-caching.md).
 package final class ShardCaching: PartitionObserver, @unchecked Sendable {
     // Unchecked: confined to the shard's loop.
-    private static let checkInterval = Int64.milliseconds(250)
+    private static let checkInterval = Nanoseconds.milliseconds(250)
 
     private let loop: EventLoop
     private weak var shard: PartitionShard?
@@ -64,7 +64,7 @@ package final class ShardCaching: PartitionObserver, @unchecked Sendable {
             proposed[partition.groupID] = isWanted
         } else {
             // A transfer of the leadership may fail, and then no event follows.
-            _ = loop.schedule(after: Self.checkInterval) { [weak self] in
+            _ = loop.schedule(in: Self.checkInterval) { [weak self] in
                 self?.configurationChanged(of: partition)
             }
         }
@@ -121,7 +121,7 @@ package final class ShardCaching: PartitionObserver, @unchecked Sendable {
 
     private func scheduleCheck() {
         guard timer == nil, !timed.isEmpty else { return }
-        timer = loop.schedule(after: Self.checkInterval) { [weak self] in self?.check() }
+        timer = loop.schedule(in: Self.checkInterval) { [weak self] in self?.check() }
     }
 
     private func check() {

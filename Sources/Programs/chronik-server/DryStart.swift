@@ -45,7 +45,7 @@ struct DryStart: StartChecker {
         queue = TimedWorkers([worker], loop: platform.loops[0])
     }
 
-    func report(within nanoseconds: Int64, beganAtLevel6: Bool) async -> StartReport {
+    func report(within nanoseconds: Nanoseconds, beganAtLevel6: Bool) async -> StartReport {
         let read = await queue.run(timeout: nanoseconds) {
             var report = run(beganAtLevel6: beganAtLevel6)
             report.running = tls.map(Self.certificates)

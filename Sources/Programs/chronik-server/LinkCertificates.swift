@@ -10,7 +10,7 @@ import TLS
 ///
 /// A link reads its files only when it connects, and any node may have to connect next.
 final class LinkCertificates: Sendable {
-    private static let interval = Int64.seconds(2)
+    private static let interval = Nanoseconds.seconds(2)
 
     private let directory: String
     private let admin: NodeAdmin
@@ -56,6 +56,6 @@ final class LinkCertificates: Sendable {
         for name in Set(old.keys).union(new.keys) {
             health.set("link credentials \(name)", to: new[name]?.status)
         }
-        worker.execute(after: Self.interval) { self.reread() }
+        worker.execute(after: Self.interval.rawValue) { self.reread() }
     }
 }

@@ -112,7 +112,7 @@ actor NodeLifecycle: LoopActor, MembershipObserver {
             try admin?.publish(node, loop: loop)
             try registry?.publish(node, loop: loop)
             try proxy?.publish(node, loop: loop)
-            let took = (loop.clock.monotonic - began) / 1_000_000
+            let took = (loop.clock.monotonic - began).inMilliseconds
             Self.log.info(
                 "ready for Kafka clients",
                 [
@@ -172,7 +172,7 @@ actor NodeLifecycle: LoopActor, MembershipObserver {
         while true {
             // Read before the pause, in which a failed node hands its leaderships over.
             let reason = node.admin.reasonToRestart
-            await loop.sleep(nanoseconds: .seconds(1))
+            await loop.sleep(for: .seconds(1))
             if let reason {
                 Self.log.error("exiting, so that the service is restarted", ["reason": reason])
                 ChronikServer.exit(1)

@@ -18,7 +18,7 @@ import WriteAheadLog
 /// Gives the node the option structs, and derives the settings that need a conversion.
 enum NodeSettings {
     /// A shorter interval between periodic checks is accepted and reported, but not used.
-    private static let minCheckMilliseconds: Int64 = 100
+    private static let minCheckMilliseconds: Milliseconds = 100
 
     static func make(_ configuration: ServerConfiguration) -> Node.Settings {
         let wal = WALConfiguration(
@@ -44,8 +44,8 @@ enum NodeSettings {
         settings.rack = configuration.rack
         let store = configuration.objectStore
         settings.bucketReplication.minObjectBytes = store.replicationMinBytes
-        settings.bucketReplication.sweepMilliseconds = Int64(store.replicationSweepMilliseconds)
-        settings.bucketReplication.timeoutMilliseconds = Int64(store.replicationTimeoutMilliseconds)
+        settings.bucketReplication.sweepMilliseconds = store.replicationSweepMilliseconds
+        settings.bucketReplication.timeoutMilliseconds = store.replicationTimeoutMilliseconds
         settings.transactions.options = configuration.transactions
         settings.transactions.options.expirationCheckInterval = max(
             minCheckMilliseconds,
@@ -133,10 +133,14 @@ enum NodeSettings {
 
     private static func raft(_ cluster: Configuration.ClusterSettings) -> RaftConfig {
         var raft = RaftConfig()
-        raft.tickMilliseconds = cluster.heartbeatIntervalMilliseconds
+        raft.tickMilliseconds = Int(cluster.heartbeatIntervalMilliseconds.rawValue)
         raft.heartbeatTicks = 1
         raft.electionTicks =
-            cluster.electionTimeoutMilliseconds / cluster.heartbeatIntervalMilliseconds
+            Int(
+                cluster.electionTimeoutMilliseconds.divided(
+                    by: cluster.heartbeatIntervalMilliseconds
+                )
+            )
         raft.snapshotBytesPerSecond =
             cluster.snapshotBytesPerSecond == -1 ? .max : cluster.snapshotBytesPerSecond
         raft.maxSnapshotsSent = cluster.snapshotTransfers
@@ -168,7 +172,7 @@ enum NodeSettings {
         broker.directWrites.prefersWALWhileIdle = broker.segmentWrites.mode == nil
         broker.cleaner.backoffMilliseconds = max(
             minCheckMilliseconds,
-            Int64(configuration.cleanerBackoffMilliseconds)
+            configuration.cleanerBackoffMilliseconds
         )
         broker.cleaner.keyMapBytes = configuration.keyMapBytes
         broker.waivedProtections = waivedProtections(configuration)

@@ -66,11 +66,11 @@ enum ObjectStores {
         if case .directory(let path) = options.url { createDirectory(path, in: platform.files) }
         var settings = ObjectStorageSettings(store: store)
         settings.uploadBytes = options.uploadBytes
-        settings.uploadIntervalMilliseconds = Int64(options.uploadIntervalMilliseconds)
+        settings.uploadIntervalMilliseconds = options.uploadIntervalMilliseconds
         settings.cacheBytes = options.cacheBytes
-        settings.recoveryIntervalMilliseconds = Int64(options.recoveryIntervalMilliseconds)
+        settings.recoveryIntervalMilliseconds = options.recoveryIntervalMilliseconds
         settings.keptRecoveryPoints = options.recoveryPoints
-        settings.silenceMilliseconds = Int64(options.silenceMilliseconds)
+        settings.silenceMilliseconds = options.silenceMilliseconds
         settings.encryptionKey = try encryptionKey(configuration)
         return settings
     }

@@ -58,13 +58,15 @@ enum RestoreReport {
             + point.logDefaults.sorted { $0.key < $1.key }.map { "  \($0.key) = \($0.value)" }
     }
 
-    /// Times are in milliseconds.
-    static func warnings(_ plan: RestorePlan, now: ClusterTime, recoveryInterval: Int64) -> [String]
-    {
+    static func warnings(
+        _ plan: RestorePlan,
+        now: ClusterTime,
+        recoveryInterval: Milliseconds
+    ) -> [String] {
         var warnings: [String] = []
         if let newest = plan.newest, (now - newest.time) / 2 < recoveryInterval {
             warnings.append(
-                "the newest point is \(max(0, now - newest.time) / 1_000) s old, so its cluster may"
+                "the newest point is \(max(0, now - newest.time).wholeSeconds) s old, so its cluster may"
                     + " still run. The restored cluster leaves it alone; to replace it, stop it and"
                     + " run `chronik backup take-over` on the new one"
             )

@@ -80,7 +80,7 @@ struct RestoreTool: Sendable {
             note("verified part \(done) of \(total)")
         }
         output(RestoreReport.plan(plan))
-        let interval = Int64(command.configuration.objectStore.recoveryIntervalMilliseconds)
+        let interval = command.configuration.objectStore.recoveryIntervalMilliseconds
         let now = ClusterTime(platform.clock.wall.rawValue)
         for warning in RestoreReport.warnings(plan, now: now, recoveryInterval: interval) {
             note("warning: " + warning)

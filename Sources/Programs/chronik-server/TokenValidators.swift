@@ -34,12 +34,12 @@ enum TokenValidators {
             audienceClaim: options.audienceClaim,
             subjectClaim: options.subjectClaim,
             groupsClaim: options.groupsClaim,
-            skewMilliseconds: Int64(options.skewMilliseconds)
+            skewMilliseconds: options.skewMilliseconds
         )
         return OIDCValidator(
             rules,
             keys: source,
-            refreshMilliseconds: Int64(options.refreshMilliseconds),
+            refreshMilliseconds: options.refreshMilliseconds,
             on: platform
         )
     }
@@ -59,7 +59,7 @@ enum TokenValidators {
             audiences: [id],
             subjectClaim: claims.subjectClaim,
             groupsClaim: claims.groupsClaim,
-            skewMilliseconds: Int64(claims.skewMilliseconds)
+            skewMilliseconds: claims.skewMilliseconds
         )
         let transfers = CurlClient.Options(
             name: "sign-on",

@@ -31,10 +31,10 @@ final class Interrupt: Sendable {
     }
 
     /// Sleeps, but returns soon after a handled signal.
-    func sleep(nanoseconds: Int64, on loop: EventLoop) async {
-        let end = loop.clock.monotonicNanoseconds + nanoseconds
-        while !isRequested, case let rest = end - loop.clock.monotonicNanoseconds, rest > 0 {
-            await loop.sleep(nanoseconds: min(rest, .milliseconds(50)))
+    func sleep(for nanoseconds: Nanoseconds, on loop: EventLoop) async {
+        let end = loop.clock.monotonic + nanoseconds
+        while !isRequested, case let rest = end - loop.clock.monotonic, rest > 0 {
+            await loop.sleep(for: min(rest, .milliseconds(50)))
         }
     }
 

@@ -14,7 +14,7 @@ package struct ClaimRules: Sendable {
     let audienceClaim: String
     let subjectClaim: String
     let groupsClaim: GroupsClaim?
-    let skewMilliseconds: Int64
+    let skewMilliseconds: Milliseconds
 
     package init(
         issuer: String,
@@ -22,7 +22,7 @@ package struct ClaimRules: Sendable {
         audienceClaim: String = "aud",
         subjectClaim: String,
         groupsClaim: String? = nil,
-        skewMilliseconds: Int64
+        skewMilliseconds: Milliseconds
     ) {
         self.issuer = issuer
         self.audiences = audiences
@@ -40,15 +40,15 @@ package struct ClaimRules: Sendable {
             throw .audience
         }
         guard let expiry = try Self.time("exp", in: claims) else { throw .malformed("its exp") }
-        guard now < expiry + skewMilliseconds else { throw .expired }
-        if let start = try Self.time("nbf", in: claims), now < start - skewMilliseconds {
+        guard now < expiry + skewMilliseconds.rawValue else { throw .expired }
+        if let start = try Self.time("nbf", in: claims), now < start - skewMilliseconds.rawValue {
             throw .notYetValid
         }
         guard let subject = claims[subjectClaim]?.stringValue, !subject.allSatisfy(\.isWhitespace),
             subject.utf8.count <= Self.maxSubjectBytes
         else { throw .subject }
         // A token that is accepted only thanks to the skew still gets a session.
-        let end = now < expiry ? expiry : expiry + skewMilliseconds
+        let end = now < expiry ? expiry : expiry + skewMilliseconds.rawValue
         let groups = try groupsClaim?.groups(in: claims)
         return TokenClaims(subject: subject, groups: groups, expiresAt: end)
     }

@@ -32,7 +32,7 @@ package final class CodeFlow: SignOnProvider {
         case inBody
     }
 
-    private static let configurationLifetime = Int64.seconds(60)
+    private static let configurationLifetime = Nanoseconds.seconds(60)
 
     private let client: Client
     private let rules: ClaimRules
@@ -40,7 +40,7 @@ package final class CodeFlow: SignOnProvider {
     private let http: any HTTPClient
     private let worker: Worker
     private let clock: any Clock
-    private let known = Mutex<(configuration: ProviderConfiguration, until: Int64)?>(nil)
+    private let known = Mutex<(configuration: ProviderConfiguration, until: MonotonicTime)?>(nil)
 
     package var issuer: String { rules.issuer }
     package var redirectURL: String { client.redirectURL }
@@ -173,7 +173,7 @@ package final class CodeFlow: SignOnProvider {
     }
 
     private func configuration() async throws(SignOnError) -> ProviderConfiguration {
-        let now = clock.monotonicNanoseconds
+        let now = clock.monotonic
         if let known = known.withLock({ $0 }), now < known.until { return known.configuration }
         let bytes = try await fetch(issuerURL.appending(".well-known/openid-configuration"))
         let configuration = try ProviderConfiguration(bytes, of: issuer)

@@ -12,22 +12,23 @@ actor KeyCache: LoopActor {
     }
 
     /// The minimum interval between fetches for unknown keys, which any client can trigger.
-    static let demandInterval = Int64.seconds(10)
-    static let retryIntervals = Int64.seconds(1)...Int64.seconds(60)
+    static let demandInterval = Nanoseconds.seconds(10)
+    static let retryIntervals = Nanoseconds.seconds(1)...Nanoseconds.seconds(60)
     private static let log = Logger("oidc")
 
     nonisolated let loop: EventLoop
     private let source: any KeySetSource
     private let worker: Worker
-    private let refreshInterval: Int64
+    private let refreshInterval: Nanoseconds
     private(set) var state = State()
     /// `nil` while no fetch runs.
     private var waiters: [UnsafeContinuation<Void, Never>]?
     private var timer: LoopTimer?
     private var retryInterval = retryIntervals.lowerBound
-    private var nextDemand = Int64.min
+    private var nextDemand = MonotonicTime.min
 
-    init(_ source: any KeySetSource, refreshInterval: Int64, loop: EventLoop, worker: Worker) {
+    init(_ source: any KeySetSource, refreshInterval: Nanoseconds, loop: EventLoop, worker: Worker)
+    {
         self.source = source
         self.refreshInterval = refreshInterval
         self.loop = loop
@@ -36,7 +37,7 @@ actor KeyCache: LoopActor {
 
     /// Returns the state after a fetch if one is running or may start, and otherwise at once.
     func refreshed() async -> State {
-        let now = loop.clock.monotonicNanoseconds
+        let now = loop.clock.monotonic
         if waiters == nil, now >= nextDemand {
             nextDemand = now + Self.demandInterval
             startFetch()
@@ -68,7 +69,7 @@ actor KeyCache: LoopActor {
                 ["from": "\(source)", "error": "\(error)"]
             )
         }
-        timer = loop.schedule(after: pause) { [weak self] in self?.onLoop { $0.startFetch() } }
+        timer = loop.schedule(in: pause) { [weak self] in self?.onLoop { $0.startFetch() } }
         for waiter in exchange(&waiters, with: nil) ?? [] { waiter.resume() }
     }
 

@@ -29,7 +29,7 @@ package struct KeySetFile: KeySetSource {
 }
 
 package struct KeySetEndpoint: KeySetSource {
-    private static let timeoutMilliseconds = 5_000
+    private static let timeoutMilliseconds: Milliseconds = 5_000
 
     private let url: HTTPURL
     private let http: any HTTPClient

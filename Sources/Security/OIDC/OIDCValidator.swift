@@ -15,7 +15,7 @@ package final class OIDCValidator: TokenValidator {
     package init(
         _ rules: ClaimRules,
         keys source: any KeySetSource,
-        refreshMilliseconds: Int64,
+        refreshMilliseconds: Milliseconds,
         on platform: any HostPlatform
     ) {
         let loop = platform.loops[0]
@@ -24,7 +24,7 @@ package final class OIDCValidator: TokenValidator {
         worker = platform.makeWorker(name: "oidc-tokens")
         cache = KeyCache(
             source,
-            refreshInterval: .milliseconds(refreshMilliseconds),
+            refreshInterval: refreshMilliseconds.inNanoseconds,
             loop: loop,
             worker: worker
         )

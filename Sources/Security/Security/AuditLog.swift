@@ -7,7 +7,7 @@ import Synchronization
 /// client can neither flood the log nor use up another client's lines. The number of events that a
 /// window suppressed is logged when it ends.
 package final class AuditLog: Sendable {
-    package static let windowNanoseconds = Int64.seconds(10)
+    package static let windowNanoseconds = Nanoseconds.seconds(10)
     package static let linesPerWindow = 20
     /// The maximum clients per kind and window; the events of further clients are counted as
     /// `User:*`.
@@ -129,7 +129,7 @@ package final class AuditLog: Sendable {
         if isAdmitted { sink.write(AuditEvent(client, details)) } else { suppressed.increment() }
         guard isFirst else { return }
         loop.execute { [weak self, loop] in
-            _ = loop.schedule(after: Self.windowNanoseconds) { [weak self] in
+            _ = loop.schedule(in: Self.windowNanoseconds) { [weak self] in
                 self?.endWindow(of: kind)
             }
         }

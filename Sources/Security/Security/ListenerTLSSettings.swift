@@ -1,3 +1,5 @@
+import Platform
+
 /// The TLS settings of a listener.
 package struct ListenerTLSSettings: Equatable, Sendable {
     /// Whether clients present certificates; the raw values are those of `ssl.client.auth`.
@@ -17,7 +19,7 @@ package struct ListenerTLSSettings: Equatable, Sendable {
     package var cipherSuites = CipherSuite.allCases
     /// In the syntax of `ssl.principal.mapping.rules`.
     package var principalMappingRules = "DEFAULT"
-    package var handshakeTimeoutMilliseconds = 10_000
+    package var handshakeTimeoutMilliseconds: Milliseconds = 10_000
 
     package init(_ stores: KeyStoreOptions) { self.stores = stores }
 }

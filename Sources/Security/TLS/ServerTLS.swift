@@ -8,7 +8,7 @@ package final class ServerTLS: TLSAcceptor {
     private static let lingerNanoseconds = Int64.seconds(1)
 
     let store: CredentialStore
-    private let timeoutMilliseconds: Int
+    private let timeoutMilliseconds: Milliseconds
     private let verifiers: [CredentialStore]
 
     /// Reads and checks the files synchronously.
@@ -50,7 +50,7 @@ package final class ServerTLS: TLSAcceptor {
         on loop: EventLoop
     ) async throws(TLSRefusal) -> TLSConnection {
         var hasTimedOut = false
-        let deadline = loop.schedule(after: .milliseconds(Int64(timeoutMilliseconds))) {
+        let deadline = loop.schedule(in: timeoutMilliseconds.inNanoseconds) {
             hasTimedOut = true
             socket.close()
         }

@@ -1,3 +1,4 @@
+import Platform
 import TableRows
 
 /// Decides which files and manifests of a table are merged, sealed or dropped.
@@ -20,7 +21,7 @@ package struct Upkeep: Sendable {
     package var mergeBytes: Int64 = 64 << 20
     package var snapshots = 100
     /// How long a file stays after the last listed snapshot has named it, for queries that have begun.
-    package var graceMilliseconds: Int64 = 3_600_000
+    package var graceMilliseconds: Milliseconds = 3_600_000
 
     package init() {}
 

@@ -163,7 +163,9 @@ package struct VersionDraft: Sendable {
             milliseconds: max(milliseconds, (parent?.milliseconds ?? 0) &+ 1),
             summary: summary(of: operation)
         )
-        let outdated = metadata.snapshots(outdatedBy: milliseconds &- rules.graceMilliseconds)
+        let outdated = metadata.snapshots(
+            outdatedBy: milliseconds &- rules.graceMilliseconds.rawValue
+        )
         let listed = isRelocated ? 1 : min(rules.snapshots, metadata.snapshots.count - outdated + 1)
         metadata.append(snapshot, keeping: listed)
         let json = metadata.encoded(head: snapshot)

@@ -39,7 +39,7 @@ package final class CheckedRanges: Sendable {
     /// different bounds find each other's runs.
     static let runBytes = 128 << 10
     /// A check is remembered for one to three times as long.
-    package static let period = Int64.seconds(1)
+    package static let period = Nanoseconds.seconds(1)
     private static let mostRuns = 16_384
 
     private let clock: any Clock

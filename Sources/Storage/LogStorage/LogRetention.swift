@@ -87,7 +87,7 @@ struct LogRetention {
     func droppedBefore(under limits: LogConfiguration.LocalRetention, now: ClusterTime) -> Offset {
         func isRaised(_ old: Int64, to new: Int64) -> Bool { old >= 0 && (new < 0 || new > old) }
         guard let cut = localCut, cut.time <= now, !isRaised(cut.limits.bytes, to: limits.bytes),
-            !isRaised(cut.limits.milliseconds, to: limits.milliseconds)
+            !isRaised(cut.limits.milliseconds.rawValue, to: limits.milliseconds.rawValue)
         else { return .zero }
         return cut.end
     }

@@ -146,7 +146,7 @@ package struct ProducerTable: Sendable, Equatable {
     /// timeout.
     ///
     /// After giving up on a first batch, aiokafka continues with the next sequence numbers forever.
-    package static let unknownProducerTimeout: Int64 = 120_000
+    package static let unknownProducerTimeout: Milliseconds = 120_000
     /// The log end when the topic's deletion was undone; only a leader sets it.
     ///
     /// A producer that has not written since may have used its sequence numbers on another topic of

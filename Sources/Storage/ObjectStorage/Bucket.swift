@@ -15,7 +15,7 @@ package final class Bucket: Sendable {
 
     package init(
         _ store: any ObjectStore,
-        silenceMilliseconds: Int64 = ObjectStorageSettings.defaultSilenceMilliseconds,
+        silenceMilliseconds: Milliseconds = ObjectStorageSettings.defaultSilenceMilliseconds,
         loop: EventLoop,
         generator: SeededGenerator,
         metrics: MetricsRegistry
@@ -32,7 +32,7 @@ package final class Bucket: Sendable {
         )
         ownership = PrefixOwnership(
             self.store,
-            inactivityTimeout: .milliseconds(silenceMilliseconds),
+            inactivityTimeout: silenceMilliseconds.inNanoseconds,
             clock: loop.clock,
             generator: tokens
         )

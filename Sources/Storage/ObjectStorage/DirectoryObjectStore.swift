@@ -7,7 +7,7 @@ package final class DirectoryObjectStore: ObjectStore {
     package let url: String
     private let directory: ObjectDirectory
     private let clock: any Clock
-    private let timeout: Int64
+    private let timeout: Nanoseconds
     private let readers: TimedWorkers
     /// Separate from the readers, so that no read waits for a sync.
     private let writers: TimedWorkers
@@ -22,13 +22,13 @@ package final class DirectoryObjectStore: ObjectStore {
     package init(
         path: String,
         url: String,
-        timeoutMilliseconds: Int,
+        timeoutMilliseconds: Milliseconds,
         on platform: any HostPlatform
     ) {
         self.url = url
         directory = ObjectDirectory(root: path, url: url, files: platform.files)
         clock = platform.clock
-        timeout = .milliseconds(Int64(timeoutMilliseconds))
+        timeout = timeoutMilliseconds.inNanoseconds
         func workers(_ name: String) -> TimedWorkers {
             let threads = (0..<2).map { platform.makeWorker(name: "\(name)-\($0)") }
             return TimedWorkers(threads, loop: platform.loops[0])

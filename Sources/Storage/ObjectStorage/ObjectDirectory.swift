@@ -15,7 +15,7 @@ struct ObjectDirectory: Sendable {
         let random: UInt64
     }
 
-    private static let stagingLifetimeMilliseconds: Int64 = 3_600_000
+    private static let stagingLifetimeMilliseconds: Milliseconds = 3_600_000
     /// The limit on the path components of a key, which also ends a cycle of symbolic links.
     private static let maxDepth = 16
 

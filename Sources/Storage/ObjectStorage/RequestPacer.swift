@@ -10,7 +10,7 @@ import Synchronization
 package final class RequestPacer: Sendable {
     private struct State {
         /// The time between the starts of two requests; 0 while they are not spaced.
-        var interval: Int64 = 0
+        var interval: Nanoseconds = 0
         var lastStart = MonotonicTime.min
         var lastRaise = MonotonicTime.min
         /// The tickets of the requests that wait, oldest first.
@@ -19,10 +19,10 @@ package final class RequestPacer: Sendable {
         var throttled: (error: ObjectStoreError, time: MonotonicTime)?
     }
 
-    private static let shortestInterval = Int64.milliseconds(4)
-    private static let longestInterval = Int64.milliseconds(250)
+    private static let shortestInterval = Nanoseconds.milliseconds(4)
+    private static let longestInterval = Nanoseconds.milliseconds(250)
     /// The throttling counts as over once the store has not asked for this long.
-    private static let lifetime = Int64.seconds(10)
+    private static let lifetime = Nanoseconds.seconds(10)
     private static let log = Logger("object-store")
 
     private let loop: EventLoop
@@ -69,7 +69,7 @@ package final class RequestPacer: Sendable {
             }
             guard let wait else { return now }
             if let deadline, wait.end >= deadline { throw wait.cause }
-            await loop.sleep(nanoseconds: wait.end - now)
+            await loop.sleep(for: wait.end - now)
         }
     }
 

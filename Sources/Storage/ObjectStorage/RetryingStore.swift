@@ -14,15 +14,15 @@ package final class RetryingStore: ObjectStore {
         var failures: [Operation: (error: ObjectStoreError, time: MonotonicTime)] = [:]
     }
 
-    private static let firstBackoff = Int64.milliseconds(50)
-    private static let longestBackoff = Int64.seconds(5)
+    private static let firstBackoff = Nanoseconds.milliseconds(50)
+    private static let longestBackoff = Nanoseconds.seconds(5)
     /// An operation that is not retried for this long no longer counts as failing.
-    private static let failureLifetime = Int64.seconds(600)
+    private static let failureLifetime = Nanoseconds.seconds(600)
 
     package let pacer: RequestPacer
     private let store: any ObjectStore
     private let attempts: Int
-    private let timeLimit: Int64?
+    private let timeLimit: Nanoseconds?
     private let loop: EventLoop
     private let counters: [Operation: (requests: Counter, failures: Counter)]
     private let throttled: Counter
@@ -34,7 +34,7 @@ package final class RetryingStore: ObjectStore {
     package init(
         _ store: any ObjectStore,
         attempts: Int,
-        timeLimit: Int64? = nil,
+        timeLimit: Nanoseconds? = nil,
         pacer: RequestPacer? = nil,
         loop: EventLoop,
         generator: SeededGenerator,
@@ -149,7 +149,7 @@ package final class RetryingStore: ObjectStore {
         let deadline = timeLimit.map { loop.clock.monotonic + $0 }
         while true {
             let start = try await pacer.admit(by: deadline)
-            let pause: Int64
+            let pause: Nanoseconds
             counters[operation]?.requests.increment()
             do {
                 let result = try await request()
@@ -163,8 +163,9 @@ package final class RetryingStore: ObjectStore {
                 if isResponse || error.reason == .throttled {
                     pace(after: isResponse ? nil : error, ofRequestAt: start)
                 }
-                let jitter = state.withLock { [backoff] in $0.generator.below(Int(backoff)) }
-                pause = backoff / 2 + Int64(jitter)
+                let jitter = state.withLock { [backoff] in $0.generator.below(Int(backoff.rawValue))
+                }
+                pause = backoff / 2 + Nanoseconds(Int64(jitter))
                 guard error.isTransient, attempt < attempts,
                     loop.clock.monotonic + pause < deadline ?? .max
                 else {
@@ -172,7 +173,7 @@ package final class RetryingStore: ObjectStore {
                     throw error
                 }
             }
-            await loop.sleep(nanoseconds: pause)
+            await loop.sleep(for: pause)
             (attempt, backoff) = (attempt + 1, min(2 * backoff, Self.longestBackoff))
         }
     }

@@ -15,18 +15,20 @@ package struct BackgroundStep: Sendable {
     private let log: any CommitDelaySource
     private let clock: any Clock
     private let delayBefore: Int64
-    package let began: Int64
+    package let began: MonotonicTime
 
     /// The step begins now.
     package init(beside log: any CommitDelaySource, clock: any Clock) {
         self.log = log
         self.clock = clock
         delayBefore = log.commitDelay
-        began = clock.monotonicNanoseconds
+        began = clock.monotonic
     }
 
-    package var duration: Int64 { clock.monotonicNanoseconds - began }
+    package var duration: Nanoseconds { clock.monotonic - began }
 
     /// The delay of the commits since the step began; it cannot have caused more than its duration.
-    package var commitDelay: Int64 { min(log.commitDelay - delayBefore, duration) }
+    package var commitDelay: Nanoseconds {
+        min(Nanoseconds(log.commitDelay - delayBefore), duration)
+    }
 }

@@ -2,6 +2,7 @@ import Bytes
 import Cryptography
 import FuzzDriver
 import HTTP
+import Platform
 import Security
 
 @testable import Configuration

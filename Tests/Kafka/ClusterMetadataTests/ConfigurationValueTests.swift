@@ -1,5 +1,6 @@
 import ClusterMetadata
 import KafkaProtocol
+import Platform
 import TestSupport
 import Testing
 

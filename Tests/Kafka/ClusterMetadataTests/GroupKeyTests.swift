@@ -128,7 +128,7 @@ struct GroupKeyTests {
     }
 
     @Test func `durations are those of ISO 8601`() {
-        let valid: [String: Int64] = [
+        let valid: [String: Milliseconds] = [
             "P2D": 172_800_000, "pt1h30m": 5_400_000, "P1DT0.25S": 86_400_250, "PT0S": 0,
         ]
         for (text, milliseconds) in valid {

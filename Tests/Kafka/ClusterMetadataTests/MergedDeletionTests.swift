@@ -15,7 +15,11 @@ struct MergedDeletionTests {
         cluster.create("t")
     }
 
-    private mutating func delete(_ count: Int, byTurnsOf principals: Int, every interval: Int64) {
+    private mutating func delete(
+        _ count: Int,
+        byTurnsOf principals: Int,
+        every interval: Milliseconds
+    ) {
         for turn in 0..<count {
             cluster.now += interval
             var command = MetadataCommand(

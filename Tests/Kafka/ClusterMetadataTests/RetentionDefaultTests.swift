@@ -38,7 +38,7 @@ struct RetentionDefaultTests {
     private func days(own: Int64?, _ topic: [String: String] = [:]) -> Int64 {
         let settings = own.map { ["log.retention.ms": "\($0 * Self.day)"] } ?? [:]
         let kept = effective(settings, topic).retentionMilliseconds
-        return kept < 0 ? -1 : kept / Self.day
+        return kept < 0 ? -1 : kept.rawValue / Self.day
     }
 
     @Test(

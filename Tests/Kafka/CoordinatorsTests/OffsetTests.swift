@@ -9,7 +9,7 @@ import Testing
 @testable import Coordinators
 
 struct OffsetTests {
-    private static let day: Int64 = 86_400_000
+    private static let day: Milliseconds = 86_400_000
     private let coordinator = Coordinator()
 
     private func subscription(_ topics: [String]) throws -> String {

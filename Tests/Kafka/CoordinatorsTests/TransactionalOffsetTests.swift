@@ -120,7 +120,7 @@ extension GroupCoordinatorShard {
 }
 
 struct TransactionalOffsetTests {
-    private static let month: Int64 = 30 * 86_400_000
+    private static let month: Milliseconds = 30 * 86_400_000
     private let log = OffsetsLog()
 
     // KAFKA-17507

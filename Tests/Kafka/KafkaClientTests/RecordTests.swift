@@ -86,10 +86,11 @@ struct RecordTests {
     }
 
     @Test(arguments: [
-        (Int64(0), ErrorCode.requestTimedOut, 0), (RetryWindow.backoff / 2, .notEnoughReplicas, 1),
+        (Nanoseconds(0), ErrorCode.requestTimedOut, 0),
+        (RetryWindow.backoff / 2, .notEnoughReplicas, 1),
     ])
     func `a send begins no request after its deadline, and reports the last error`(
-        timeLimit: Int64,
+        timeLimit: Nanoseconds,
         expected: ErrorCode,
         requests: Int
     ) throws {

@@ -21,21 +21,21 @@ struct ConsoleSessionsTests {
             listener: "admin"
         )
         let caller = PortCaller(login: login, identity: identity)
-        return sessions.begin(.init(caller, now: now, wallMilliseconds: 1_000_000))
+        return sessions.begin(.init(caller, now: MonotonicTime(now), wallMilliseconds: 1_000_000))
     }
 
     private func isValid(_ secrets: ConsoleSessions.Secrets, at now: Int64) -> Bool {
-        sessions.use(secrets, now: now) { _ in [7] } != nil
+        sessions.use(secrets, now: MonotonicTime(now)) { _ in [7] } != nil
     }
 
     @Test func `a session ends when it is idle, and at its lifetime however busy`() {
         let (idle, busy) = (begin("a", at: 0), begin("a", at: 0))
-        let step = ConsoleSessions.idleTimeout - 1
-        for now in stride(from: step, to: ConsoleSessions.lifetime, by: Int(step)) {
+        let step = ConsoleSessions.idleTimeout.rawValue - 1
+        for now in stride(from: step, to: ConsoleSessions.lifetime.rawValue, by: Int(step)) {
             expectTrue(isValid(busy, at: now))
         }
-        expectTrue(!isValid(idle, at: ConsoleSessions.idleTimeout))
-        expectTrue(!isValid(busy, at: ConsoleSessions.lifetime))
+        expectTrue(!isValid(idle, at: ConsoleSessions.idleTimeout.rawValue))
+        expectTrue(!isValid(busy, at: ConsoleSessions.lifetime.rawValue))
     }
 
     @Test func `a changed password ends a session for good`() {

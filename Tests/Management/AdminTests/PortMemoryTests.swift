@@ -60,7 +60,7 @@ struct `The memory of the HTTP port` {
         expectTrue(leases[0].stopWaiting())
         let new = lease(0)
         expectTrue(!new.grow(by: 1))
-        clock.advance(by: PortMemory.minWait)
+        clock.advance(by: PortMemory.minWait.rawValue)
         let closed = (0..<4).map { _ in
             (new.grow(by: 25), connections.indices.filter { connections[$0].isClosed })
         }
@@ -75,7 +75,7 @@ struct `The memory of the HTTP port` {
         let (slower, faster, connection) = (lease(50), lease(50), Connection())
         slower.wait(for: .transfer, on: connection)
         faster.wait(for: .transfer, on: connection)
-        clock.advance(by: PortMemory.minWait)
+        clock.advance(by: PortMemory.minWait.rawValue)
         expectTrue(!slower.grow(by: 1))
         expectTrue(!lease(0).grow(by: 101))
         withExtendedLifetime((slower, faster)) { expectTrue(!connection.isClosed) }

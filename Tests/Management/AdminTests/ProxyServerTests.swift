@@ -191,7 +191,7 @@ import Testing
                 _ = try await slow[0].peek()
             }
             await wait { memory.usedBytes >= 14 << 20 }
-            await loop.sleep(nanoseconds: PortMemory.minWait)
+            await loop.sleep(for: PortMemory.minWait)
             let other = try await send("POST /t", length, body: 8 << 20, to: server)
             await expectContains(response(on: other), " 200 OK")
             expectTrue(await response(on: slow[0]).utf8.count < 14 << 20)

@@ -77,7 +77,7 @@ struct RememberedPasswordsTests {
         await expectEqual(verify(), .accepted)
         expectTrue(matches("pass:word"))
         expectTrue(!matches("old"))
-        clock.advance(by: RememberedPasswords.pause - 1)
+        clock.advance(by: RememberedPasswords.pause.rawValue - 1)
         expectTrue(!matches("pass:word"))
         clock.advance(by: 1)
         expectTrue(!matches("old"))
@@ -89,7 +89,7 @@ struct RememberedPasswordsTests {
     @Test func `a password is checked anew after its lifetime, however often it is used`() async {
         var checks: [Int] = []
         for step in [0, RememberedPasswords.lifetime - 1, 1] {
-            clock.advance(by: step)
+            clock.advance(by: step.rawValue)
             await expectEqual(verify(), .accepted)
             checks.append(access.slowChecks)
         }
@@ -105,7 +105,7 @@ struct RememberedPasswordsTests {
         await expectEqual(verify(), .accepted)
         expectTrue(!matches("pass:word"))
         expectTrue(passwords.matches([1], of: .init(host: "0")))
-        clock.advance(by: RememberedPasswords.lifetime)
+        clock.advance(by: RememberedPasswords.lifetime.rawValue)
         await expectEqual(verify(), .accepted)
         expectTrue(matches("pass:word"))
     }

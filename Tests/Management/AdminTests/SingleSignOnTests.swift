@@ -68,7 +68,7 @@ struct SingleSignOnTests {
         let given = try await begin(code: "a,b")
         await expectEqual(finish(given), "User:ada [Group:a, Group:b]")
         #expect(access.events.isEmpty)
-        clock.advance(by: SingleSignOn.attemptLifetime - 1)
+        clock.advance(by: SingleSignOn.attemptLifetime.rawValue - 1)
         // Each success forgets the logins that are too old.
         try await expectEqual(finish(begin()), "User:ada [Group:staff]")
         await expectContains(finish(given), "used already")
@@ -77,7 +77,7 @@ struct SingleSignOnTests {
 
     @Test func `an attempt lasts ten minutes, and its tab cannot extend it`() async throws {
         let (first, second) = (try await begin(), try await begin())
-        clock.advance(by: SingleSignOn.attemptLifetime - 1)
+        clock.advance(by: SingleSignOn.attemptLifetime.rawValue - 1)
         await expectEqual(finish(first), "User:ada [Group:staff]")
         clock.advance(by: 1)
         await expectContains(finish(second), "longer than 10 minutes")

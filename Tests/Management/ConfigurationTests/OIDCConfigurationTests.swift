@@ -1,3 +1,4 @@
+import Platform
 import Security
 import TestSupport
 import Testing

@@ -185,7 +185,7 @@ struct CutRuleTests {
     /// Partition `b-0` has the goal, and all mirrors end at 10.
     private func holdUps(
         _ goal: CutRules.Goal,
-        age: Int64 = 0,
+        age: Nanoseconds = 0,
         more: [SourceTopic] = []
     ) -> [SourceCut.HoldUp] {
         let topics = Mirrors.source + more

@@ -33,7 +33,7 @@ final class MirrorCluster: @unchecked Sendable {
     /// Undo begins with level 4.
     var level = FeatureLevel.level3
     /// Each check also makes the idle mirrors active.
-    var retentionCheck = Int64.seconds(1)
+    var retentionCheck = Nanoseconds.seconds(1)
     let acts = CountedActs()
     /// `nil` for topics that never were mirrors.
     var state: MirrorConfiguration.State? {

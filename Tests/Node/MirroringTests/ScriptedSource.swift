@@ -80,7 +80,7 @@ final class ScriptedSource: MirrorSources, @unchecked Sendable {
     }
 
     private struct Stranger: ConnectionCheck {
-        func admit(_ connection: SocketConnection, timeout: Int64) throws(ClientError) {
+        func admit(_ connection: SocketConnection, timeout: Nanoseconds) throws(ClientError) {
             throw .otherCluster("another cluster")
         }
     }

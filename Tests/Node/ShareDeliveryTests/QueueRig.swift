@@ -153,7 +153,7 @@ struct QueueRig {
         commit()
     }
 
-    mutating func advance(_ milliseconds: Int64) {
+    mutating func advance(_ milliseconds: Milliseconds) {
         now = ClockReading(
             clusterTime: now.clusterTime + milliseconds,
             monotonic: now.monotonic + milliseconds

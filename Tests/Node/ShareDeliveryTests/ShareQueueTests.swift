@@ -227,7 +227,7 @@ struct ShareQueueTests {
         var rig = QueueRig { ($0.retryBackoffMs, $0.retryBackoffMaxMs) = (100, 300) }
         rig.append(count: 1)
         _ = rig.fetch()
-        for wait: Int64 in [100, 200, 300] {
+        for wait: Milliseconds in [100, 200, 300] {
             try rig.acknowledge(0..<1, .release)
             rig.failOver()
             rig.advance(wait)
@@ -248,7 +248,7 @@ struct ShareQueueTests {
         rig.append(keys: [nil], headers: [("due", binary)])
         rig.append(keys: [nil], headers: [("due", ByteSlice("soon")), ("other", binary)])
         var arrivals: [[Offset]] = [rig.fetch().offsets]
-        for step: Int64 in [49, 1, 449, 1, 100] {
+        for step: Milliseconds in [49, 1, 449, 1, 100] {
             rig.advance(step)
             arrivals.append(rig.fetch().offsets)
         }
@@ -303,7 +303,7 @@ struct ShareQueueTests {
         var random = SeededGenerator(seed: seed)
         var rig = QueueRig {
             ($0.ordersByKey, $0.maxRecordLocks, $0.lockDurationMs) = (seed % 2 == 0, 12, 40)
-            ($0.deliveryLimit, $0.retryBackoffMs) = (3, Int64(seed % 3))
+            ($0.deliveryLimit, $0.retryBackoffMs) = (3, Milliseconds(seed % 3))
         }
         rig.limit(records: 32, waiting: 20)
         let keys = (0..<120).map { _ in "\(Int.random(in: 0..<9, using: &random))" }

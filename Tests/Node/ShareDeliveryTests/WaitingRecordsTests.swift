@@ -9,7 +9,7 @@ import Testing
 
 /// Records that wait for a time or for their key, beyond what the window holds.
 struct WaitingRecordsTests {
-    private static let day: Int64 = 86_400_000
+    private static let day: Milliseconds = 86_400_000
 
     private func makeRig(
         _ configure: (inout ShareGroupConfiguration) -> Void = { _ in }
@@ -289,12 +289,12 @@ struct WaitingRecordsTests {
             case 0: (reading, _) = (nil, rig.failOver())
             case 1: rig.queue.limits.mayCountKeys = seed % 5 > 0 || below(2) == 0
             case 2: try pause()
-            case 3...5: rig.advance(Int64(below(9_000)))
+            case 3...5: rig.advance(Milliseconds(below(9_000)))
             case 6...10:
                 let jobs: [(key: String?, due: ClusterTime?)] = (0...below(12)).map { _ in
                     (
                         below(8) == 0 ? nil : "\(below(keyCount))",
-                        below(3) == 0 ? rig.now.clusterTime + Int64(below(60_000)) : nil
+                        below(3) == 0 ? rig.now.clusterTime + Milliseconds(below(60_000)) : nil
                     )
                 }
                 for (offset, job) in zip(rig.end..., jobs) {

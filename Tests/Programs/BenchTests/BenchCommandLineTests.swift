@@ -59,7 +59,10 @@ struct `The command line of the benchmark` {
 
     @Test(arguments: [("4", 4000), ("4.0", 4000), ("0.25", 250), ("1.5m", 90_000), ("500ms", 500)])
     func `a duration without a unit is in seconds`(text: String, milliseconds: Int) throws {
-        try expectEqual(settings("produce", "--duration", text).durationMilliseconds, milliseconds)
+        try expectEqual(
+            settings("produce", "--duration", text).durationMilliseconds,
+            Milliseconds(milliseconds)
+        )
     }
 
     @Test func `metadata is written by clients of a number of their own`() throws {

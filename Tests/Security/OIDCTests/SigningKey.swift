@@ -1,6 +1,7 @@
 import CJOSE
 import CJansson
 import Glibc
+import Platform
 import TestSupport
 import Testing
 

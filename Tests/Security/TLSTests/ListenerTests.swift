@@ -72,7 +72,9 @@ extension Machine {
     }
 
     private func refusal(of bytes: [UInt8], timeout: Int = 600_000) async throws -> TLSRefusal? {
-        let listener = try Machine.listener(files) { $0.handshakeTimeoutMilliseconds = timeout }
+        let listener = try Machine.listener(files) {
+            $0.handshakeTimeoutMilliseconds = Milliseconds(timeout)
+        }
         return try await Machine.on {
             let (caller, called) = try await Pair.plain()
             defer { for socket in [caller, called] { socket.close() } }

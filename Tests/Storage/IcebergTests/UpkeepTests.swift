@@ -98,7 +98,7 @@ struct UpkeepTests {
         expectEqual(try storedRows(of: table), 3)
         #expect(try table.reachable().contains(expired[0].key))
 
-        table.now += table.rules.graceMilliseconds + 1
+        table.now += table.rules.graceMilliseconds.rawValue + 1
         table.commit(table.draft(after: try table.contents()), .replace)
         #expect(try !table.reachable().contains(expired[0].key))
         expectEqual(try table.metadata().snapshots(outdatedBy: table.now), 0)

@@ -42,8 +42,8 @@ struct KeyMapTests {
 struct CompactionStateTests {
     private static func policy(
         ratio: Double = 0.5,
-        minLag: Int64 = 0,
-        maxLag: Int64 = .max
+        minLag: Milliseconds = 0,
+        maxLag: Milliseconds = .max
     ) -> CompactionPolicy {
         CompactionPolicy(
             minDirtyRatio: ratio,

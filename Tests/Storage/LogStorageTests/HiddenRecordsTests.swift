@@ -87,11 +87,11 @@ struct HiddenLogTests {
             let (hiding, deleting) = (try makeFixture(), try makeFixture())
             for fixture in [hiding, deleting] { fixture.append(count: 2, from: 21_000) }
             deleting.log.configuration.retentionBytes = Int64(bytes)
-            deleting.log.configuration.retentionMilliseconds = Int64(milliseconds)
+            deleting.log.configuration.retentionMilliseconds = Milliseconds(milliseconds)
             expectTrue(deleting.log.applyRetention(now: 25_000))
             let start = hiding.log.visibleStart(
                 retainingBytes: Int64(bytes),
-                milliseconds: Int64(milliseconds),
+                milliseconds: Milliseconds(milliseconds),
                 now: 25_000
             )
             expectEqual(start, deleting.log.logStartOffset)

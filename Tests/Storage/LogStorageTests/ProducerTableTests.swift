@@ -99,7 +99,7 @@ struct ProducerTableTests {
     /// aiokafka never begins anew: the batch that had its first sequences was given up before it left.
     @Test func `a producer that goes on without its beginning is taken once nothing can follow`() {
         var table = ProducerTable()
-        let end = ClusterTime(ProducerTable.unknownProducerTimeout)
+        let end = ClusterTime(ProducerTable.unknownProducerTimeout.rawValue)
         for time in [0, 60_000, end - 1] {
             expectEqual(table.check(batch(7), now: time), .rejected(.outOfOrderSequenceNumber))
         }

@@ -14,7 +14,7 @@ struct RetentionTests {
     private func fixture(
         batches: Int = 20,
         retentionBytes: Int64 = -1,
-        retentionMilliseconds: Int64 = -1
+        retentionMilliseconds: Milliseconds = -1
     ) throws -> LogFixture {
         let fixture = try LogFixture(
             configuration: LogConfiguration(
@@ -110,15 +110,26 @@ struct RetentionTests {
         bytes: Int64,
         milliseconds: Int64
     ) throws {
-        let fixture = try fixture(retentionBytes: bytes, retentionMilliseconds: milliseconds)
+        let fixture = try fixture(
+            retentionBytes: bytes,
+            retentionMilliseconds: Milliseconds(milliseconds)
+        )
         let log = fixture.log
         log.holdRetention { max($0, Offset(6)) }
         expectEqual(
-            log.visibleStart(retainingBytes: bytes, milliseconds: milliseconds, now: 99_000),
+            log.visibleStart(
+                retainingBytes: bytes,
+                milliseconds: Milliseconds(milliseconds),
+                now: 99_000
+            ),
             Offset(6)
         )
         #expect(
-            log.unheldStart(retainingBytes: bytes, milliseconds: milliseconds, now: 99_000)
+            log.unheldStart(
+                retainingBytes: bytes,
+                milliseconds: Milliseconds(milliseconds),
+                now: 99_000
+            )
                 >= Offset(16)
         )
         expectTrue(try retain(fixture, now: 99_000))

@@ -58,7 +58,7 @@ struct SharedCheckTests {
         written.disk.cachesReads = false
         try expectEqual(read(from: 0), 0)
         written.disk.cachesReads = true
-        written.simulation.spend(3 * CheckedRanges.period)
+        written.simulation.spend(3 * CheckedRanges.period.rawValue)
         try expectEqual(read(from: 0), 0)
     }
 

@@ -18,7 +18,7 @@ struct TieredLogTests {
 
         var log: PartitionLog { fixture.log }
 
-        init(localBytes: Int = -1, localMilliseconds: Int64 = -1, count: Int = 40) throws {
+        init(localBytes: Int = -1, localMilliseconds: Milliseconds = -1, count: Int = 40) throws {
             var configuration = LogConfiguration(
                 segmentBytes: 5 * batchBytes,
                 retentionMilliseconds: -1
@@ -166,8 +166,11 @@ struct TieredLogTests {
     @Test(arguments: [50_001, Int64.max])
     func `a retention longer than the time since 1970 deletes nothing`(milliseconds: Int64) throws {
         for localBytes in [-1, 0] {
-            let tiered = try Tiered(localBytes: localBytes, localMilliseconds: milliseconds)
-            tiered.log.configuration.retentionMilliseconds = milliseconds
+            let tiered = try Tiered(
+                localBytes: localBytes,
+                localMilliseconds: Milliseconds(milliseconds)
+            )
+            tiered.log.configuration.retentionMilliseconds = Milliseconds(milliseconds)
             try tiered.uploadAll()
             try tiered.retain()
             expectEqual(tiered.log.tieredStart(now: 50_000), .zero)
@@ -314,7 +317,10 @@ struct TieredLogTests {
         let (leader, follower) = (try Tiered(), try Tiered(count: 0))
         try leader.uploadAll()
         try follower.install(snapshotOf: leader)
-        follower.log.configuration.localRetention = .init(bytes: -1, milliseconds: milliseconds)
+        follower.log.configuration.localRetention = .init(
+            bytes: -1,
+            milliseconds: Milliseconds(milliseconds)
+        )
         expectEqual(follower.missing(), first.map { $0..<40 })
     }
 

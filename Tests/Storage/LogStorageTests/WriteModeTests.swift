@@ -106,7 +106,7 @@ struct WriteModeTests {
 
     @Test func `the faster way gets the writes, also after the disk has changed`() {
         var chooser = WriteModeChooser(trialWrites: 2)
-        func bufferedWrites(inCycleAt cost: Int64) -> Int {
+        func bufferedWrites(inCycleAt cost: Nanoseconds) -> Int {
             var count = 0
             for _ in 0..<128 {
                 let mode = chooser.appendMode

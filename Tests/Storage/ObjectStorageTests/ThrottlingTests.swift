@@ -14,7 +14,7 @@ struct ThrottlingTests {
         world.store.objects["key"] = ByteSlice("records")
     }
 
-    private func makeStore(attempts: Int = 4, timeLimit: Int64? = nil) -> RetryingStore {
+    private func makeStore(attempts: Int = 4, timeLimit: Nanoseconds? = nil) -> RetryingStore {
         RetryingStore(
             world.store,
             attempts: attempts,
@@ -30,7 +30,7 @@ struct ThrottlingTests {
     private func startReaders(forSeconds seconds: Int64) throws {
         let (loop, stores) = (world.platform.loops[0], (0..<100).map { _ in makeStore() })
         try world.run {
-            let end = loop.clock.monotonic + Int64.seconds(seconds)
+            let end = loop.clock.monotonic + Nanoseconds.seconds(seconds)
             for store in stores {
                 Task(executorPreference: loop) {
                     while loop.clock.monotonic < end {
@@ -87,6 +87,6 @@ struct ThrottlingTests {
         }
         expectEqual(error?.reason, .throttled)
         expectTrue(world.store.requests.gets > 1)
-        expectTrue(clock.monotonic - began < Int64.milliseconds(1_100))
+        expectTrue(clock.monotonic - began < Nanoseconds.milliseconds(1_100))
     }
 }

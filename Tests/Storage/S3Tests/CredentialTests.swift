@@ -115,7 +115,7 @@ struct `Renewal of credentials` {
         expectEqual(error?.reason, .unavailable)
         try world.platform.files.replaceAtomically("/token", with: ByteSlice("second"))
         let body = try world.run {
-            await issuer.loop.sleep(nanoseconds: CredentialCache.failureBackoff)
+            await issuer.loop.sleep(for: CredentialCache.failureBackoff)
             return try await store.get("k", .whole(limit: 1))
         }
         expectEqual(body.text, "x")

@@ -112,6 +112,16 @@ open class EventLoop: SerialExecutor, TaskExecutor, @unchecked Sendable {
         }
     }
 
+    /// ``schedule(after:_:)`` for a typed duration; the released API takes a bare one.
+    package final func schedule(in delay: Nanoseconds, _ body: @escaping () -> Void) -> LoopTimer {
+        schedule(after: delay.rawValue, body)
+    }
+
+    /// ``sleep(nanoseconds:)`` for a typed duration.
+    package final func sleep(for duration: Nanoseconds) async {
+        await sleep(nanoseconds: duration.rawValue)
+    }
+
     public final func asUnownedSerialExecutor() -> UnownedSerialExecutor {
         UnownedSerialExecutor(ordinary: self)
     }

@@ -12,14 +12,17 @@ package actor TimedWorkers: LoopActor {
         idle = workers
     }
 
-    /// Runs `body`, or returns `nil` after `timeout` nanoseconds.
+    /// Runs `body`, or returns `nil` after `timeout`.
     ///
     /// After a timeout, `body` either never starts or keeps running without a caller.
-    package func run<T: Sendable>(timeout: Int64, _ body: @escaping @Sendable () -> T) async -> T? {
+    package func run<T: Sendable>(
+        timeout: Nanoseconds,
+        _ body: @escaping @Sendable () -> T
+    ) async -> T? {
         lastID += 1
         let id = lastID
         return await withUnsafeContinuation { continuation in
-            timers[id] = loop.schedule(after: timeout) { [self] in
+            timers[id] = loop.schedule(in: timeout) { [self] in
                 onLoop { workers in
                     workers.timers[id] = nil
                     workers.waiting.removeAll { $0.id == id }

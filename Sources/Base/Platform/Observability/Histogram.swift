@@ -54,6 +54,9 @@ public struct LatencyHistogram: Sendable {
 
     public func record(_ nanoseconds: Int64) { histogram.record(nanoseconds) }
 
+    // Disfavored, so that a literal keeps its released meaning.
+    @_disfavoredOverload package func record(_ duration: Nanoseconds) { record(duration.rawValue) }
+
     /// The cumulative count per bucket, followed by the total count.
     package var counts: [UInt64] {
         let snapshot = histogram.snapshot

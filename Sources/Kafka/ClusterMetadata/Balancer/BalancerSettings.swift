@@ -1,3 +1,4 @@
+import Platform
 import ReplicaPlanning
 
 /// The balancer's settings: the cluster's dynamic values, or else those of the metadata's leader.
@@ -45,8 +46,8 @@ package struct BalancerSettings: Sendable, Equatable {
 
     package let isEnabled: Bool
     package let isPaused: Bool
-    package let healAfterMilliseconds: Int64
-    package let intervalMilliseconds: Int64
+    package let healAfterMilliseconds: Milliseconds
+    package let intervalMilliseconds: Milliseconds
     package let bytesPerSecond: Int64
     package let toleranceBytes: Int64
 
@@ -61,8 +62,8 @@ package struct BalancerSettings: Sendable, Equatable {
         }
         isEnabled = Bool(text(Self.enableKey)) ?? image.balancer.isOnByDefault
         isPaused = text(Self.pausedKey) == "true"
-        healAfterMilliseconds = number(Self.healKey)
-        intervalMilliseconds = number(Self.intervalKey)
+        healAfterMilliseconds = Milliseconds(number(Self.healKey))
+        intervalMilliseconds = Milliseconds(number(Self.intervalKey))
         bytesPerSecond = number(Self.rateKey)
         toleranceBytes = number(Self.toleranceKey)
     }

@@ -4,8 +4,8 @@ import Platform
 
 /// Records an ``UndoAct`` for each change that deletes data, and makes acts final.
 enum ActManager {
-    /// The parts of one request reach their leaders within this many milliseconds.
-    private static let requestSpan: Int64 = 5_000
+    /// The parts of one request reach their leaders within this time.
+    private static let requestSpan: Milliseconds = 5_000
     /// Beyond this many, a topic's record deletions are merged: Kafka Streams deletes continually.
     private static let unmergedDeletions = 8
     /// A merged act spans at most `undo.retention.ms` divided by this.
@@ -87,7 +87,7 @@ enum ActManager {
     ) -> UndoAct? {
         let acts = draft.image.undo.acts(of: topicID).filter(\.movesStart)
         guard let last = acts.last, last.state == .kept else { return nil }
-        let age = draft.origin.time.rawValue &- last.time.rawValue
+        let age = Milliseconds(draft.origin.time.rawValue &- last.time.rawValue)
         let isInSpan = age < draft.image.undoRetention / mergedSpans
         let isMerged = acts.count >= unmergedDeletions && isInSpan && mayJoin(last, in: draft)
         let mayBeSameRequest = age < requestSpan && last.principal == draft.origin.principal

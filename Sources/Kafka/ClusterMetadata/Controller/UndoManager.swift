@@ -188,7 +188,7 @@ extension MetadataImage {
     fileprivate func expiredActs(at time: ClusterTime, limit: Int) -> [UndoAct] {
         let retention = undoRetention
         return undo.byTime.entries.prefix(limit)
-            .prefix { retention == 0 || $0.key <= time.rawValue &- retention }.compactMap {
+            .prefix { retention == 0 || $0.key <= time.rawValue &- retention.rawValue }.compactMap {
                 undo[$0.id]
             }
     }

@@ -1,6 +1,7 @@
 import Bytes
 import KafkaProtocol
 import KafkaWire
+import Platform
 
 /// A link to another cluster, whose topics this one mirrors; it needs ``FeatureLevel/level3``.
 package struct ClusterLink: Sendable, Equatable {
@@ -44,7 +45,7 @@ package struct ClusterLink: Sendable, Equatable {
     package var startTime: Int64?
     package var state = State.active
     /// The `retention.ms` of new mirrors if the source describes no configurations; since level 4.
-    package var retention: Int64?
+    package var retention: Milliseconds?
 
     package init(id: KafkaUUID, name: String, sourceClusterID: String, bootstrap: [BrokerEndpoint])
     {

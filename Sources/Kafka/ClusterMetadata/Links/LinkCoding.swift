@@ -128,14 +128,14 @@ extension ClusterLink: BinaryCodable {
         .then(\.startTime, as: Int64.layout.orMinusOne)
         .then(\.stateAndRetention, as: Layout(cases: State.allCases.flatMap(cases(of:))))
 
-    private var stateAndRetention: (State, Int64?) {
+    private var stateAndRetention: (State, Milliseconds?) {
         get { (state, retention) }
         set { (state, retention) = newValue }
     }
 
     /// The highest bit of the state's byte is set if a retention follows.
-    private static func cases(of state: State) -> [Case<(State, Int64?)>] {
-        let retention: Layout<(State, Int64?)> = Int64.layout.map(
+    private static func cases(of state: State) -> [Case<(State, Milliseconds?)>] {
+        let retention: Layout<(State, Milliseconds?)> = Milliseconds.layout.map(
             { (state, $0) },
             encoding: { $0.1 ?? 0 }
         )

@@ -1,4 +1,5 @@
 import KafkaProtocol
+import Platform
 
 /// The `iceberg.*` keys of a topic; they have no default for the cluster, since each needs Read.
 package struct TableSettings: Sendable, Equatable {
@@ -59,17 +60,18 @@ package struct TableSettings: Sendable, Equatable {
     )
 
     package let mode: Mode
-    package let lagMilliseconds: Int64
+    package let lagMilliseconds: Milliseconds
     /// `nil` for no limit.
-    package let retentionMilliseconds: Int64?
+    package let retentionMilliseconds: Milliseconds?
 
     package init(_ configs: [String: String]) {
         func long(_ key: ConfigurationKey) -> Int64 {
             Int64(configs[key.name] ?? key.defaultValue) ?? -1
         }
         mode = configs[Self.modeKey.name].flatMap(Mode.init) ?? .disabled
-        lagMilliseconds = long(Self.lagKey)
-        retentionMilliseconds = long(Self.retentionKey) < 0 ? nil : long(Self.retentionKey)
+        lagMilliseconds = Milliseconds(long(Self.lagKey))
+        retentionMilliseconds =
+            long(Self.retentionKey) < 0 ? nil : Milliseconds(long(Self.retentionKey))
     }
 
     /// Whether setting the key to this value lets records out of the topic, and so needs Read.

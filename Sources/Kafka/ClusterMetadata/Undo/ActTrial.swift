@@ -61,7 +61,7 @@ package struct ActTrial: Sendable {
         case .table(.delete(let folder)):
             topics = before.tables[folder].flatMap { before.topic($0.topicID) }.map { [$0] } ?? []
         case .alterEntityConfigs(.group(let id), _, _):
-            func hold(in image: MetadataImage) -> Int64 {
+            func hold(in image: MetadataImage) -> Milliseconds {
                 image.shareGroupConfiguration(id, staticBroker: [:]).retentionExtensionMs
             }
             if hold(in: after) < hold(in: before) { shortenedQueues = [id] }

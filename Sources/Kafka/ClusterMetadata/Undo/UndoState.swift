@@ -203,10 +203,10 @@ package struct UndoConfiguration: Sendable, Equatable {
         /// The latest act that shortened the retention.
         package let act: Int64
         /// The highest limit, now or before any of the acts; -1 means no limit.
-        package let milliseconds: Int64
+        package let milliseconds: Milliseconds
         package let bytes: Int64
 
-        package init(act: Int64, milliseconds: Int64, bytes: Int64) {
+        package init(act: Int64, milliseconds: Milliseconds, bytes: Int64) {
             (self.act, self.milliseconds, self.bytes) = (act, milliseconds, bytes)
         }
     }
@@ -226,10 +226,10 @@ package struct UndoConfiguration: Sendable, Equatable {
 
 extension MetadataImage {
     /// Milliseconds for which an act can be undone; 0 if none is kept.
-    package var undoRetention: Int64 {
+    package var undoRetention: Milliseconds {
         guard featureLevel >= .level4 else { return 0 }
         let text = brokerConfigs[RetentionDefault.undo.brokerKey] ?? clusterValue(of: .undo)
-        return min(max(0, text.flatMap { Int64($0) } ?? 0), .max / 4)
+        return Milliseconds(min(max(0, text.flatMap { Int64($0) } ?? 0), .max / 4))
     }
 
     /// Why a deletion is final at once, in a topic or else in a group; `nil` if it makes an act.
@@ -274,14 +274,13 @@ extension MetadataImage {
                 )
             configuration.retention = .init(
                 act: later.act,
-                milliseconds: Self.lenient(earlier.retentionMilliseconds, later.milliseconds),
-                bytes: Self.lenient(earlier.retentionBytes, later.bytes)
+                milliseconds: RetentionLimits.higher(
+                    earlier.retentionMilliseconds,
+                    later.milliseconds
+                ),
+                bytes: RetentionLimits.higher(earlier.retentionBytes, later.bytes)
             )
         }
         return configuration
-    }
-
-    private static func lenient(_ limit: Int64, _ other: Int64) -> Int64 {
-        min(limit, other) < 0 ? -1 : max(limit, other)
     }
 }

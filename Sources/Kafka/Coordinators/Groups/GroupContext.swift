@@ -13,7 +13,7 @@ final class GroupContext {
     /// The time for what goes into the log.
     let clusterTime: () -> ClusterTime
     /// False while `clusterTime` cannot be trusted to measure the age.
-    let mayExpire: (_ age: Int64) -> Bool
+    let mayExpire: (_ age: Milliseconds) -> Bool
     /// Returns a new random string on each call, for member ids.
     let memberSuffix: () -> String
     /// The node's current metadata; not for replay.
@@ -32,7 +32,7 @@ final class GroupContext {
     init(
         settings: GroupSettings,
         clusterTime: @escaping () -> ClusterTime,
-        mayExpire: @escaping (_ age: Int64) -> Bool,
+        mayExpire: @escaping (_ age: Milliseconds) -> Bool,
         memberSuffix: @escaping () -> String,
         image: @escaping () -> MetadataImage,
         observer: (any GroupObserver)?

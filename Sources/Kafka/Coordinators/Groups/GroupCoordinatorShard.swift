@@ -35,7 +35,7 @@ package final class GroupCoordinatorShard: CoordinatorShard {
     package init(
         settings: GroupSettings,
         clusterTime: @escaping () -> ClusterTime,
-        mayExpire: @escaping (_ age: Int64) -> Bool = { _ in true },
+        mayExpire: @escaping (_ age: Milliseconds) -> Bool = { _ in true },
         image: @escaping () -> MetadataImage = { MetadataImage() },
         observer: (any GroupObserver)? = nil,
         memberSuffix: @escaping () -> String

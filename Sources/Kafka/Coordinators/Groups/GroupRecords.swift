@@ -71,8 +71,8 @@ enum GroupRecords {
             entry.groupInstanceId = member.instanceID
             entry.clientId = member.clientID
             entry.clientHost = member.clientHost
-            entry.rebalanceTimeout = Int32(clamping: member.rebalanceTimeout)
-            entry.sessionTimeout = Int32(clamping: member.sessionTimeout)
+            entry.rebalanceTimeout = Int32(clamping: member.rebalanceTimeout.rawValue)
+            entry.sessionTimeout = Int32(clamping: member.sessionTimeout.rawValue)
             entry.subscription = group.protocolName.map { member.metadata(of: $0) } ?? ByteSlice()
             entry.assignment = assignments[member.id] ?? ByteSlice()
             return entry

@@ -95,7 +95,7 @@ package final class TransactionCoordinatorShard: CoordinatorShard {
             } else {
                 // The start time comes from another node's clock, so the wait is capped at one
                 // timeout.
-                let timeout = Int64(max(0, metadata.timeoutMilliseconds))
+                let timeout = Milliseconds(max(0, metadata.timeoutMilliseconds))
                 let elapsed = max(0, clusterTime()) - max(0, metadata.startTimestamp)
                 progress.timeoutDeadline = now + timeout - min(max(0, elapsed), timeout)
             }
@@ -504,7 +504,7 @@ package final class TransactionCoordinatorShard: CoordinatorShard {
             for event in batch.events { observer.record(event, id: id) }
             (progress.unmarked, progress.failures) = (nil, 0)
             if let latest = batch.latest, latest.state == .ongoing {
-                let deadline = now + Int64(latest.timeoutMilliseconds)
+                let deadline = now + Milliseconds(latest.timeoutMilliseconds)
                 progress.timeoutDeadline = min(progress.timeoutDeadline, deadline)
             } else {
                 progress.timeoutDeadline = .max

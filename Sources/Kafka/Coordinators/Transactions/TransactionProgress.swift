@@ -20,8 +20,8 @@ final class TransactionProgress {
         let deadline: Uptime
     }
 
-    private static let minBackoff: Int64 = 50
-    private static let maxBackoff: Int64 = 200
+    private static let minBackoff: Milliseconds = 50
+    private static let maxBackoff: Milliseconds = 200
 
     let id: String
     var phase = Phase.idle

@@ -37,7 +37,7 @@ struct TransactionRules {
             return .invalidRequest
         }
         guard case .initialize(let timeout, _) = request else { return nil }
-        return timeout > 0 && Int64(timeout) <= settings.options.maxTimeout
+        return timeout > 0 && Milliseconds(timeout) <= settings.options.maxTimeout
             ? nil : .invalidTransactionTimeout
     }
 

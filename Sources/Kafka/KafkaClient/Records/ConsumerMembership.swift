@@ -7,7 +7,7 @@ import Platform
 /// A heartbeat confirms the assignment of the one before it. So between two calls of ``maintain(topics:isEager:)``
 /// the caller stops reading what is no longer among ``partitions``, and before each it commits.
 package final class ConsumerMembership {
-    private static let eagerInterval = Int64.milliseconds(200)
+    private static let eagerInterval = Nanoseconds.milliseconds(200)
     private static let rebalanceTimeoutMilliseconds: Int32 = 300_000
 
     package let group: String
@@ -16,9 +16,9 @@ package final class ConsumerMembership {
     package private(set) var partitions: Set<TopicPartition> = []
     private var assignment: [KafkaUUID: [Int32]] = [:]
     private var subscription: [String] = []
-    private var lastHeartbeat: Int64 = 0
+    private var lastHeartbeat: MonotonicTime = 0
     /// `nil` if the next heartbeat is due at once.
-    private var interval: Int64?
+    private var interval: Nanoseconds?
     private let cluster: ClusterClient
 
     package init(group: String, memberID: KafkaUUID, in cluster: ClusterClient) {
@@ -32,7 +32,7 @@ package final class ConsumerMembership {
     /// A member that was removed loses its partitions, and joins again in the next call. `isEager`
     /// is for one that waits for partitions.
     package func maintain(topics: [String: KafkaUUID], isEager: Bool) async throws(ClientError) {
-        let (names, now) = (topics.keys.sorted(), cluster.loop.clock.monotonicNanoseconds)
+        let (names, now) = (topics.keys.sorted(), cluster.loop.clock.monotonic)
         let wait = interval.map { isEager ? min($0, Self.eagerInterval) : $0 }
         if names != subscription || wait.map({ now - lastHeartbeat >= $0 }) ?? true {
             (subscription, lastHeartbeat) = (names, now)

@@ -48,7 +48,7 @@ package final class TopicProducer {
     }
 
     /// Kafka reports a topic as unknown while it creates it, and also if it never will.
-    private static let creationTimeout = Int64.seconds(2)
+    private static let creationTimeout = Nanoseconds.seconds(2)
 
     package let partitionCount: Int32
     package private(set) var acknowledged = 0
@@ -189,7 +189,7 @@ package final class TopicProducer {
             return true
         }
         let (now, timeout) = (
-            cluster.loop.clock.monotonicNanoseconds, cluster.settings.retryTimeout
+            cluster.loop.clock.monotonic, cluster.settings.retryTimeout
         )
         // Kafka lists CORRUPT_MESSAGE as retriable, but the same bytes would fail again.
         return error.isRetriable && error.code != .corruptMessage

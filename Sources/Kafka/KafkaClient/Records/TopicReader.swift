@@ -30,7 +30,7 @@ package final class TopicReader {
     private let isReadCommitted: Bool
     private var cursors: [TopicPartition: Cursor] = [:]
     private var round = 0
-    private var lastAdvance: (round: Int, time: Int64) = (0, 0)
+    private var lastAdvance: (round: Int, time: MonotonicTime) = (0, 0)
 
     /// A range that ends at `Int64.max` is followed for ever.
     package init(
@@ -86,7 +86,7 @@ package final class TopicReader {
         return true
     }
 
-    private var now: Int64 { cluster.loop.clock.monotonicNanoseconds }
+    private var now: MonotonicTime { cluster.loop.clock.monotonic }
 
     private func take(
         _ data: FetchResponse.PartitionData,

@@ -79,12 +79,12 @@ package final class ShareConsumer {
     }
 
     /// The records of the next leader that has any; none after each was asked and `wait` is over.
-    package func poll(_ limit: Limit, wait: Int64) async throws(ClientError) -> [Delivery] {
+    package func poll(_ limit: Limit, wait: Nanoseconds) async throws(ClientError) -> [Delivery] {
         var window = RetryWindow()
         while true {
             guard try await isAssigned() else {
                 await closeSessions { _, _ in true }
-                await cluster.loop.sleep(nanoseconds: wait)
+                await cluster.loop.sleep(for: wait)
                 return []
             }
             do {
@@ -103,7 +103,10 @@ package final class ShareConsumer {
         await member.leave()
     }
 
-    private func fetchInTurn(_ limit: Limit, wait: Int64) async throws(ClientError) -> [Delivery] {
+    private func fetchInTurn(
+        _ limit: Limit,
+        wait: Nanoseconds
+    ) async throws(ClientError) -> [Delivery] {
         let byLeader = Dictionary(grouping: member.partitions) {
             cluster.routes.node(of: .leader(TopicPartition(topic: topic, partition: $0)))
         }
@@ -139,9 +142,9 @@ package final class ShareConsumer {
     private func fetch(
         from session: ShareSession,
         _ limit: Limit,
-        wait: Int64
+        wait: Nanoseconds
     ) async throws(ClientError) -> [Delivery] {
-        let milliseconds = Int32(clamping: wait / .milliseconds(1))
+        let milliseconds = Int32(clamping: wait.inMilliseconds.rawValue)
         let results = try await session.fetch(limit, waitMilliseconds: milliseconds)
         let deliveries = results.compactMap { result -> Delivery? in
             let ranges = result.acquiredRecords.filter {

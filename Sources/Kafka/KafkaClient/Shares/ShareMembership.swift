@@ -5,7 +5,7 @@ import Platform
 /// A member of a share group that subscribes to one topic: its heartbeats and its assignment.
 final class ShareMembership {
     /// The first assignment follows the join at once, long before the coordinator's interval ends.
-    private static let unassignedInterval = Int64.milliseconds(200)
+    private static let unassignedInterval = Nanoseconds.milliseconds(200)
 
     let group: String
     let id: String
@@ -15,7 +15,7 @@ final class ShareMembership {
     private let topic: String
     private let cluster: ClusterClient
     private var epoch: Int32 = 0
-    private var nextHeartbeat = Int64.min
+    private var nextHeartbeat = MonotonicTime.min
 
     init(group: String, id: String, topic: String, topicID: KafkaUUID, in cluster: ClusterClient) {
         self.group = group
@@ -27,7 +27,7 @@ final class ShareMembership {
 
     /// Joins, or sends a heartbeat if one is due; a member that was removed joins again.
     func maintain() async throws(ClientError) {
-        guard cluster.loop.clock.monotonicNanoseconds >= nextHeartbeat else { return }
+        guard cluster.loop.clock.monotonic >= nextHeartbeat else { return }
         var response = try await heartbeat(epoch: epoch)
         let removed = [ErrorCode.unknownMemberId, .fencedMemberEpoch, .groupIdNotFound]
         if epoch > 0, removed.contains(where: { $0.rawValue == response.errorCode }) {
@@ -40,9 +40,9 @@ final class ShareMembership {
         if let assigned = response.assignment?.topicPartitions {
             partitions = assigned.filter { $0.topicId == topicID }.flatMap(\.partitions).sorted()
         }
-        let interval = Int64.milliseconds(Int64(response.heartbeatIntervalMs))
+        let interval = Nanoseconds.milliseconds(Int64(response.heartbeatIntervalMs))
         nextHeartbeat =
-            cluster.loop.clock.monotonicNanoseconds
+            cluster.loop.clock.monotonic
             + (partitions.isEmpty ? Self.unassignedInterval : interval)
     }
 

@@ -147,7 +147,7 @@ final class ConsoleLogins: Sendable {
         let clock = settings.clock
         let session = ConsoleSessions.Session(
             caller,
-            now: clock.monotonicNanoseconds,
+            now: clock.monotonic,
             wallMilliseconds: clock.wallMilliseconds
         )
         let secrets = sessions.begin(session)
@@ -198,7 +198,7 @@ final class ConsoleLogins: Sendable {
         Self.secrets(in: request).flatMap {
             sessions.use(
                 $0,
-                now: settings.clock.monotonicNanoseconds,
+                now: settings.clock.monotonic,
                 fingerprint: node.access.credentialFingerprint
             )
         }
@@ -210,14 +210,14 @@ final class ConsoleLogins: Sendable {
         _ node: Node
     ) -> [(name: String, value: JSONValue)] {
         let clock = settings.clock
-        let left = session.map { $0.end - clock.monotonicNanoseconds }
+        let left = session.map { $0.end - clock.monotonic }
         let who = caller.map { ConsoleCaller($0, node.access) }.map { caller in
             let rights = node.backend.rights(of: caller)
             return JSONValue.object([
                 "kind": .string(caller.kind.rawValue),
                 "principal": .string(caller.identity.principal.description.wireText),
                 "groups": .array(caller.identity.groups.map { .string($0.name.wireText) }),
-                "expires_ms": .optional(left.map { clock.wallMilliseconds + $0 / 1_000_000 }),
+                "expires_ms": .optional(left.map { (clock.wall + $0.inMilliseconds).rawValue }),
                 "may": rights.json, "read_only": .optional(rights.readOnlyReason),
             ])
         }
@@ -243,7 +243,7 @@ final class ConsoleLogins: Sendable {
 
     /// The `Set-Cookie` value; a `value` of `nil` deletes the cookie.
     private func cookie(_ value: String?, _ request: AdminRequest) -> String {
-        let seconds = value == nil ? 0 : ConsoleSessions.lifetime / .seconds(1)
+        let seconds = value == nil ? 0 : ConsoleSessions.lifetime.wholeSeconds
         return "\(Self.cookieName(request))=\(value ?? ""); Max-Age=\(seconds); HttpOnly; "
             + "SameSite=Strict" + (settings.usesTLS ? "; Secure" : "")
     }

@@ -10,9 +10,9 @@ import Synchronization
 /// A session has two secrets. Scripts cannot read the cookie, but browsers send it to every port of
 /// the host; only the console's own origin can read the key.
 final class ConsoleSessions: Sendable {
-    static let lifetime = Int64.seconds(12 * 3_600)
-    static let shortLifetime = Int64.seconds(3_600)
-    static let idleTimeout = Int64.seconds(3_600)
+    static let lifetime = Nanoseconds.seconds(12 * 3_600)
+    static let shortLifetime = Nanoseconds.seconds(3_600)
+    static let idleTimeout = Nanoseconds.seconds(3_600)
     static let limit = 1_024
     static let limitPerPrincipal = 32
 
@@ -28,17 +28,16 @@ final class ConsoleSessions: Sendable {
 
     struct Session: Sendable {
         let caller: PortCaller
-        /// On the monotonic clock.
-        let end: Int64
-        fileprivate var lastUsed: Int64
+        let end: MonotonicTime
+        fileprivate var lastUsed: MonotonicTime
 
         /// The node learns of a changed password, but of no change of groups, certificates or tickets.
-        init(_ caller: PortCaller, now: Int64, wallMilliseconds: Int64) {
+        init(_ caller: PortCaller, now: MonotonicTime, wallMilliseconds: Int64) {
             var lifetime = ConsoleSessions.lifetime
             switch caller.login {
             case .application(let expiresAt):
                 let left = expiresAt.map { max(0, $0 - wallMilliseconds) } ?? .max
-                lifetime = .milliseconds(min(left, shortLifetime / .milliseconds(1)))
+                lifetime = .milliseconds(min(left, shortLifetime.inMilliseconds.rawValue))
             case .password(_, hasCertificate: true): lifetime = shortLifetime
             case .password, .adminToken, .anonymous: break
             }
@@ -48,7 +47,7 @@ final class ConsoleSessions: Sendable {
 
         fileprivate var principal: Principal { caller.identity.principal }
 
-        fileprivate func hasExpired(at now: Int64) -> Bool {
+        fileprivate func hasExpired(at now: MonotonicTime) -> Bool {
             now >= end || now - lastUsed >= idleTimeout
         }
     }
@@ -76,7 +75,7 @@ final class ConsoleSessions: Sendable {
 
     /// Looks up and refreshes a session; `fingerprint` returns that of a user's current
     /// credentials.
-    func use(_ secrets: Secrets, now: Int64, fingerprint: (String) -> [UInt8]) -> Session? {
+    func use(_ secrets: Secrets, now: MonotonicTime, fingerprint: (String) -> [UInt8]) -> Session? {
         let digest = secrets.digest
         guard let session = sessions.withLock({ $0[digest] }) else { return nil }
         var isValid = !session.hasExpired(at: now)

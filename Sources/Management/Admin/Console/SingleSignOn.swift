@@ -13,7 +13,7 @@ final class SingleSignOn: Sendable {
     static let mechanism = "OIDC"
     /// The tab's attempt, and what the provider has put into the page's address.
     static let parameterNames = ["attempt", "state", "code", "iss", "error"]
-    static let attemptLifetime = Int64.seconds(600)
+    static let attemptLifetime = Nanoseconds.seconds(600)
     /// The limit on the logins that wait for the provider, which must not hold up other kinds.
     static let limit = 64
 
@@ -28,7 +28,7 @@ final class SingleSignOn: Sendable {
     private let key: [UInt8]
     private let pending = PendingLogins(limit: SingleSignOn.limit)
     /// The states of the logins that have succeeded, each until its attempt is too old anyway.
-    private let used = Mutex<[String: Int64]>([:])
+    private let used = Mutex<[String: MonotonicTime]>([:])
 
     init(_ provider: any SignOnProvider, port: PortLogins, random: SecureRandom, clock: any Clock) {
         self.provider = provider
@@ -53,7 +53,7 @@ final class SingleSignOn: Sendable {
                 "single sign-on returns only to \(home); open the console there"
             )
         }
-        let expiry = clock.monotonicNanoseconds + Self.attemptLifetime
+        let expiry = clock.monotonic + Self.attemptLifetime
         let attempt = "\(random.bytes(24).hexadecimal) \(expiry) \(page)"
         let url = try await inTurn(request) { () -> Result<String, SignOnError> in
             do throws(SignOnError) {
@@ -110,19 +110,19 @@ final class SingleSignOn: Sendable {
 
     private func check(
         _ given: [String: String]
-    ) throws(Refusal) -> (code: String, SignOnSecrets, expiry: Int64, page: String) {
+    ) throws(Refusal) -> (code: String, SignOnSecrets, expiry: MonotonicTime, page: String) {
         let attempt = given["attempt"] ?? ""
         let secrets = secrets(of: attempt)
         let parts = attempt.split(separator: " ", maxSplits: 2)
         // A matching state proves that this process has made the attempt.
         guard ConstantTime.equal(Array((given["state"] ?? "").utf8), Array(secrets.state.utf8)),
-            parts.count == 3, let expiry = Int64(parts[1])
+            parts.count == 3, let expiry = Int64(parts[1]).map(MonotonicTime.init(_:))
         else {
             throw Refusal(
                 reason: "the state is not that of a login which this tab began at this node"
             )
         }
-        guard clock.monotonicNanoseconds < expiry else {
+        guard clock.monotonic < expiry else {
             throw Refusal(reason: "the login took longer than 10 minutes")
         }
         guard used.withLock({ $0[secrets.state] == nil }) else { throw Refusal(reason: Self.reuse) }
@@ -138,8 +138,8 @@ final class SingleSignOn: Sendable {
     }
 
     /// False if the state was used before.
-    private func markUsed(_ state: String, until expiry: Int64) -> Bool {
-        let now = clock.monotonicNanoseconds
+    private func markUsed(_ state: String, until expiry: MonotonicTime) -> Bool {
+        let now = clock.monotonic
         return used.withLock { used in
             used = used.filter { now < $0.value }
             return used.updateValue(expiry, forKey: state) == nil

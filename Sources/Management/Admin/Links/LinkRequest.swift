@@ -39,7 +39,7 @@ package enum LinkRequest: Sendable, Equatable {
     }
 
     package struct PromotionOptions: Sendable, Equatable {
-        package static let maxWaitMilliseconds = 20_000
+        package static let maxWaitMilliseconds: Milliseconds = 20_000
 
         /// The ids of the differences that do not stop the promotion.
         package var accepted: [String]
@@ -47,11 +47,15 @@ package enum LinkRequest: Sendable, Equatable {
         /// another plan.
         package var isFenced: Bool
         /// How long the response waits for the promotion to end.
-        package var waitMilliseconds: Int
+        package var waitMilliseconds: Milliseconds
         /// The request has none of these options, like a request of release 0.3.0.
         package var isFromEarlierRelease = false
 
-        package init(accepted: [String] = [], isFenced: Bool = false, waitMilliseconds: Int = 0) {
+        package init(
+            accepted: [String] = [],
+            isFenced: Bool = false,
+            waitMilliseconds: Milliseconds = 0
+        ) {
             self.accepted = accepted
             self.isFenced = isFenced
             self.waitMilliseconds = waitMilliseconds

@@ -145,10 +145,12 @@ extension LinkRequest.PromotionOptions {
                 $0.stringValue.flatMap { $0.contains(":") && $0.utf8.count <= 4_096 ? $0 : nil }
             },
             isFenced: try given.flag("fenced", default: false),
-            waitMilliseconds: try given.integer(
-                "wait_ms",
-                in: 0...Self.maxWaitMilliseconds,
-                default: 0
+            waitMilliseconds: try Milliseconds(
+                given.integer(
+                    "wait_ms",
+                    in: 0...Int(Self.maxWaitMilliseconds.rawValue),
+                    default: 0
+                )
             )
         )
         isFromEarlierRelease = !["accept", "fenced", "wait_ms"].contains { given.has($0) }

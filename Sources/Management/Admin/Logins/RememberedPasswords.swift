@@ -12,14 +12,14 @@ import Synchronization
 /// A lookup is fast, and so could test guesses fast. Therefore an entry serves only the address that
 /// has logged in, and each new wrong password pauses it.
 final class RememberedPasswords: Sendable {
-    static let lifetime = Int64.seconds(300)
-    static let pause = Int64.milliseconds(250)
+    static let lifetime = Nanoseconds.seconds(300)
+    static let pause = Nanoseconds.milliseconds(250)
     static let limit = 4_096
 
     private struct Entry {
         let digest: [UInt8]
-        let expiry: Int64
-        var pausedUntil = Int64.min
+        let expiry: MonotonicTime
+        var pausedUntil = MonotonicTime.min
         /// Repeating it tests nothing new, and a client with an old password does just that.
         var lastWrong: [UInt8] = []
     }
@@ -47,7 +47,7 @@ final class RememberedPasswords: Sendable {
         of source: LoginClaim.Source,
         evenIfPaused: Bool = false
     ) -> Bool {
-        let now = clock.monotonicNanoseconds
+        let now = clock.monotonic
         return entries.withLock { entries in
             guard let entry = entries[source], now < entry.expiry,
                 evenIfPaused || now >= entry.pausedUntil
@@ -83,7 +83,7 @@ final class RememberedPasswords: Sendable {
     }
 
     func remember(_ digest: [UInt8], of source: LoginClaim.Source) {
-        let now = clock.monotonicNanoseconds
+        let now = clock.monotonic
         entries.withLock { entries in
             entries = entries.filter { now < $0.value.expiry }
             guard entries.count < Self.limit || entries[source] != nil else { return }

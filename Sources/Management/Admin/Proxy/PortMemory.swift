@@ -55,7 +55,7 @@ package final class PortMemory: Sendable {
 
         /// Lets others close `connection` for this lease's bytes, until ``stopWaiting()``.
         package func wait(for wait: Wait, on connection: any ClosableConnection) {
-            let now = clock.monotonicNanoseconds
+            let now = clock.monotonic
             memory.state.withLock { state in
                 state.stopWaiting(id)
                 state.waits[id] = (wait, now, connection)
@@ -76,7 +76,7 @@ package final class PortMemory: Sendable {
         var used = 0
         /// Without the leases whose connections were closed; the server frees those at once.
         var held: [Int: Int] = [:]
-        var waits: [Int: (kind: Wait, since: Int64, on: any ClosableConnection)] = [:]
+        var waits: [Int: (kind: Wait, since: MonotonicTime, on: any ClosableConnection)] = [:]
         var lines = Wait.allCases.map { _ in OldestFirst() }
 
         mutating func set(_ id: Int, to bytes: Int) {
@@ -98,7 +98,7 @@ package final class PortMemory: Sendable {
         mutating func shrink(to bytes: Int, for own: Int, _ clock: any Clock) -> Bool {
             for index in lines.indices {
                 while used > bytes, let id = lines[index].oldest, id != own, let wait = waits[id],
-                    clock.monotonicNanoseconds - wait.since >= PortMemory.minWait
+                    clock.monotonic - wait.since >= PortMemory.minWait
                 {
                     wait.on.close()
                     end(id)
@@ -109,7 +109,7 @@ package final class PortMemory: Sendable {
     }
 
     /// A client is not closed for a shorter wait, so that a burst gets 503s rather than resets.
-    static let minWait = Int64.milliseconds(250)
+    static let minWait = Nanoseconds.milliseconds(250)
 
     package let limit: Int
     private let state = Mutex(State())

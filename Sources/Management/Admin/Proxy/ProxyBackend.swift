@@ -1,3 +1,4 @@
+import Platform
 import Security
 
 /// The records and jobs of a running node, as the HTTP port reaches them.
@@ -34,7 +35,7 @@ package enum ProxyLimits {
     /// For the records of a response, and for one that a schema decodes.
     package static let responseBytes = 8 << 20
     /// The longest that a request may ask to wait for records or jobs.
-    package static let waitMilliseconds = 30_000
+    package static let waitMilliseconds: Milliseconds = 30_000
     /// The server's own 503 follows later than any response of the backend.
     package static let deadlineSeconds: Int64 = 90
     package static let waitingRequests = 4_096

@@ -9,8 +9,8 @@ package struct ClusterSettings: Sendable {
     package var seeds: [SocketAddress]?
 
     package var transport = RaftTransportKind.framed
-    package var electionTimeoutMilliseconds = 300
-    package var heartbeatIntervalMilliseconds = 30
+    package var electionTimeoutMilliseconds: Milliseconds = 300
+    package var heartbeatIntervalMilliseconds: Milliseconds = 30
     package var snapshotBytesPerSecond = 100 << 20
     package var snapshotTransfers = 4
     package var tlsCertificateFile: String?

@@ -4,19 +4,19 @@ import Synchronization
 
 /// Caches a token, and renews it before it expires; one request serves all connections that wait.
 final class RenewedTokens: TokenSource {
-    typealias Issued = (token: BearerToken, milliseconds: Int64)
+    typealias Issued = (token: BearerToken, milliseconds: Milliseconds)
     private typealias Outcome = Result<BearerToken, TokenError>
 
     private struct State {
         /// The times are monotonic.
-        var held: (token: BearerToken, renewal: Int64, expiry: Int64)?
-        var last: (outcome: Outcome, time: Int64)?
+        var held: (token: BearerToken, renewal: MonotonicTime, expiry: MonotonicTime)?
+        var last: (outcome: Outcome, time: MonotonicTime)?
         /// `nil` while no request runs.
         var waiters: [UnsafeContinuation<Outcome?, Never>]?
     }
 
     /// The minimum time between two requests, so that failing logins do not flood the provider.
-    static let backoff = Int64.seconds(1)
+    static let backoff = Nanoseconds.seconds(1)
 
     private let clock: any Clock
     private let issue: @Sendable () async throws(TokenError) -> Issued
@@ -29,19 +29,19 @@ final class RenewedTokens: TokenSource {
 
     func token() async throws(TokenError) -> BearerToken {
         if let known = await knownOutcome() { return try known.get() }
-        let start = clock.monotonicNanoseconds
+        let start = clock.monotonic
         let issued: Result<Issued, TokenError>
         do {
             issued = .success(try await issue())
         } catch {
             issued = .failure(error)
         }
-        let now = clock.monotonicNanoseconds
+        let now = clock.monotonic
         let (outcome, waiters) = state.withLock { state in
             var outcome = issued.map(\.token)
             if case .success(let new) = issued {
                 // Kafka's clients also renew after four fifths of the lifetime.
-                let lifetime = Int64.milliseconds(max(0, new.milliseconds))
+                let lifetime = max(0, new.milliseconds).inNanoseconds
                 state.held = (new.token, start + lifetime / 5 * 4, start + lifetime)
             } else if let held = state.held, now < held.expiry {
                 outcome = .success(held.token)
@@ -57,7 +57,7 @@ final class RenewedTokens: TokenSource {
 
     /// `nil` for the one caller that must request a new token.
     private func knownOutcome() async -> Outcome? {
-        let now = clock.monotonicNanoseconds
+        let now = clock.monotonic
         return await withUnsafeContinuation { caller in
             state.withLock { state in
                 if let held = state.held, now < held.renewal {

@@ -8,7 +8,7 @@ import Security
 /// They are checked only when they are used, as a command may be given a token instead.
 package struct TokenProperties: Sendable, Equatable {
     static let mskMechanism = "AWS_MSK_IAM"
-    private static let timeoutMilliseconds = 5_000
+    private static let timeoutMilliseconds: Milliseconds = 5_000
     private static let endpointKey = "sasl.oauthbearer.token.endpoint.url"
     private static let strimziEndpointKey = "oauth.token.endpoint.uri"
     /// Strimzi prefers these to the client's secret, so ignoring one would log in as someone else.
@@ -63,7 +63,7 @@ package struct TokenProperties: Sendable, Equatable {
         return RenewedTokens(clock: platform.clock) { () async throws(TokenError) in
             do throws(S3SetupError) {
                 let (text, milliseconds) = try await signer.token()
-                return (BearerToken(text), milliseconds)
+                return (BearerToken(text), Milliseconds(milliseconds))
             } catch {
                 throw TokenError(error.description)
             }

@@ -10,9 +10,9 @@ import Platform
 ///
 /// It also runs the ``BucketMonitor``, and has the metadata record that the claim is in the store.
 package struct BucketClaimFollower: Sendable {
-    private static let checkInterval = Int64.seconds(600)
-    private static let proposalInterval = Int64.seconds(1)
-    private static let confirmationInterval = Int64.seconds(5)
+    private static let checkInterval = Nanoseconds.seconds(600)
+    private static let proposalInterval = Nanoseconds.seconds(1)
+    private static let confirmationInterval = Nanoseconds.seconds(5)
     private static let log = Logger("object-store")
 
     let bucket: Bucket

@@ -32,7 +32,7 @@ actor Cut: LoopActor {
     }
 
     /// For uploads, which may have a backlog; the other steps have shorter timeouts of their own.
-    private static let stepTimeout = Int64.seconds(3_600)
+    private static let stepTimeout = Nanoseconds.seconds(3_600)
     private static let callTimeout = CutParticipant.responseTime + .seconds(1)
 
     nonisolated let loop: EventLoop

@@ -13,9 +13,9 @@ actor CutParticipant: LoopActor {
     }
 
     /// A step that takes longer is reported as running, and asked for again.
-    static let responseTime = Int64.seconds(1)
+    static let responseTime = Nanoseconds.seconds(1)
     /// A cut whose leader sends no request for this long is dropped, to free its captures.
-    private static let idleTimeout = Int64.seconds(30)
+    private static let idleTimeout = Nanoseconds.seconds(30)
 
     nonisolated let loop: EventLoop
     private let sources: CutSession.Sources
@@ -48,7 +48,7 @@ actor CutParticipant: LoopActor {
             start(request.step)
         }
         idleTimer?.cancel()
-        idleTimer = loop.schedule(after: Self.idleTimeout) { [weak self] in
+        idleTimer = loop.schedule(in: Self.idleTimeout) { [weak self] in
             self?.onLoop { $0.endCurrent() }
         }
         await waitForResponse()
@@ -96,7 +96,7 @@ actor CutParticipant: LoopActor {
         guard current?.response == .running else { return }
         let signal = Signal()
         waiter = signal
-        let timer = loop.schedule(after: Self.responseTime) { signal.fire() }
+        let timer = loop.schedule(in: Self.responseTime) { signal.fire() }
         await signal.wait()
         timer.cancel()
     }

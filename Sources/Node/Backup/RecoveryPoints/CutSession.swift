@@ -55,9 +55,9 @@ package actor CutSession: LoopActor {
     }
 
     /// For the markers of transactions that are prepared when the hold begins.
-    static let drainMilliseconds: Int64 = 2_000
+    static let drainMilliseconds: Milliseconds = 2_000
     /// After this time a hold ends by itself, as when the metadata leader has failed.
-    static let holdMilliseconds: Int64 = 5_000
+    static let holdMilliseconds: Milliseconds = 5_000
 
     package nonisolated let loop: EventLoop
     private let sources: Sources

@@ -16,10 +16,10 @@ actor PointObjectCheck: LoopActor {
         case lacks(first: ObjectName, count: Int)
     }
 
-    private static let uploadTimeout = Int64.seconds(30)
+    private static let uploadTimeout = Nanoseconds.seconds(30)
     /// A bucket that keeps losing objects must not end the points.
     private static let maxRepairs = 3
-    private static let pollInterval = Int64.milliseconds(100)
+    private static let pollInterval = Nanoseconds.milliseconds(100)
 
     nonisolated let loop: EventLoop
     private let sources: CutSession.Sources
@@ -44,7 +44,7 @@ actor PointObjectCheck: LoopActor {
             let deadline = loop.clock.monotonic + Self.uploadTimeout
             var state = await call.send(lost)
             while state.isBusy, loop.clock.monotonic < deadline {
-                await loop.sleep(nanoseconds: Self.pollInterval)
+                await loop.sleep(for: Self.pollInterval)
                 state = await call.send()
             }
             return .outdated

@@ -15,14 +15,14 @@ struct PointSchedule {
         case backingOff(failures: Int, time: MonotonicTime)
     }
 
-    private static let longestBackoff = Int64.seconds(30)
-    private static let longestBackoffOfRequest = Int64.seconds(1)
+    private static let longestBackoff = Nanoseconds.seconds(30)
+    private static let longestBackoffOfRequest = Nanoseconds.seconds(1)
 
-    private let interval: Int64
+    private let interval: Nanoseconds
     private var trigger = Trigger.interval
     private var pace = Pace.steady
 
-    init(interval: Int64) { self.interval = interval }
+    init(interval: Nanoseconds) { self.interval = interval }
 
     var failures: Int { if case .backingOff(let failures, _) = pace { failures } else { 0 } }
 
@@ -32,7 +32,7 @@ struct PointSchedule {
     }
 
     func dueTime(after newest: PointStatus.Newest?) -> MonotonicTime {
-        let (earliest, longest): (MonotonicTime, Int64) =
+        let (earliest, longest): (MonotonicTime, Nanoseconds) =
             switch trigger {
             case .interval: (regularTime(after: newest), Self.longestBackoff)
             case .request: (.min, Self.longestBackoffOfRequest)

@@ -17,7 +17,7 @@ actor PointScheduler: LoopActor {
     }
 
     /// A point's age is capped at this, so that no arithmetic overflows.
-    private static let maxAgeMilliseconds: Int64 = 1 << 40
+    private static let maxAgeMilliseconds: Milliseconds = 1 << 40
     /// Failed attempts before partitions are omitted; they outlast an election.
     private static let attemptsWithAllPartitions = 5
 
@@ -54,7 +54,7 @@ actor PointScheduler: LoopActor {
         self.metrics = metrics
         loop = sources.cluster.loop
         schedule = PointSchedule(
-            interval: .milliseconds(sources.storage.settings.recoveryIntervalMilliseconds)
+            interval: sources.storage.settings.recoveryIntervalMilliseconds.inNanoseconds
         )
         collection = PointCollection(sources, metrics: metrics)
         objectCheck = PointObjectCheck(sources)
@@ -231,10 +231,13 @@ actor PointScheduler: LoopActor {
         // A restored cluster is due for a point of its own, however young the last one is.
         guard point.id.incarnation == sources.bucket.claim?.incarnation else { return }
         let time = sources.cluster.localNode.clusterClock.present
-        let age = min(max(0, time.rawValue &- point.time.rawValue), Self.maxAgeMilliseconds)
+        let age = min(
+            max(0, Milliseconds(time.rawValue &- point.time.rawValue)),
+            Self.maxAgeMilliseconds
+        )
         status.newest = .init(
             cut: CutID(term: 0, number: 0),
-            began: now - .milliseconds(age),
+            began: now - age.inNanoseconds,
             summary: .init(point)
         )
     }

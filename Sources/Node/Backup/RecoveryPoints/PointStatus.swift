@@ -79,7 +79,7 @@ struct PointStatus: Sendable, Equatable, BinaryCodable {
     /// Times cross the network relative to the present, so the nodes' clocks need not agree.
     ///
     /// The sender subtracts its time, and the receiver adds its own.
-    func shifted(by nanoseconds: Int64) -> Self {
+    func shifted(by nanoseconds: Nanoseconds) -> Self {
         var status = self
         status.newest?.began += nanoseconds
         return status

@@ -20,10 +20,10 @@ package actor PointVerifier: LoopActor {
         var byteCount: Int { uses.reduce(0) { $0 + $1.extent.byteCount } }
     }
 
-    private static let stepTime = Int64.seconds(2)
+    private static let stepTime = Nanoseconds.seconds(2)
     private static let objectsPerStep = 256
     private static let objectsInFlight = 4
-    private static let cacheLifetime = Int64.seconds(60)
+    private static let cacheLifetime = Nanoseconds.seconds(60)
 
     package nonisolated let loop: EventLoop
     private let sources: CutSession.Sources
@@ -46,7 +46,7 @@ package actor PointVerifier: LoopActor {
         cacheTimer?.cancel()
         defer {
             isRunning = false
-            cacheTimer = loop.schedule(after: Self.cacheLifetime) { [weak self] in
+            cacheTimer = loop.schedule(in: Self.cacheLifetime) { [weak self] in
                 self?.onLoop { $0.cached = nil }
             }
         }

@@ -20,12 +20,12 @@ package actor RecoveryPointService: LoopActor, NodeCallHandler {
         request: PointRequest.layout,
         response: PointStatus.layout
     )
-    private static let pollInterval = Int64.milliseconds(25)
-    private static let callTimeout = Int64.seconds(1)
+    private static let pollInterval = Nanoseconds.milliseconds(25)
+    private static let callTimeout = Nanoseconds.seconds(1)
     /// A request outlasts failed attempts for this long, which covers a leader election.
-    private static let retryTime = Int64.seconds(10)
+    private static let retryTime = Nanoseconds.seconds(10)
     /// Added to two intervals before a point is overdue.
-    private static let overdueMargin = Int64.seconds(10)
+    private static let overdueMargin = Nanoseconds.seconds(10)
 
     package nonisolated let loop: EventLoop
     package nonisolated let verifier: PointVerifier
@@ -34,7 +34,7 @@ package actor RecoveryPointService: LoopActor, NodeCallHandler {
     private let participant: CutParticipant
     private let scheduler: PointScheduler
     private let metrics: RecoveryPointMetrics
-    private let interval: Int64
+    private let interval: Nanoseconds
     private let startTime: MonotonicTime
     private var isStopped = false
 
@@ -47,7 +47,7 @@ package actor RecoveryPointService: LoopActor, NodeCallHandler {
         self.sources = sources
         self.metadata = metadata
         loop = sources.cluster.loop
-        interval = .milliseconds(sources.storage.settings.recoveryIntervalMilliseconds)
+        interval = sources.storage.settings.recoveryIntervalMilliseconds.inNanoseconds
         startTime = loop.clock.monotonic
         metrics = RecoveryPointMetrics(in: registry)
         participant = CutParticipant(sources)
@@ -68,7 +68,7 @@ package actor RecoveryPointService: LoopActor, NodeCallHandler {
     package nonisolated func start() {
         let tick = max(Self.pollInterval, min(interval / 8, .seconds(1)))
         Task(executorPreference: loop) { [weak self, loop] in
-            repeat { await loop.sleep(nanoseconds: tick) } while await self?.tick() == true
+            repeat { await loop.sleep(for: tick) } while await self?.tick() == true
         }
     }
 
@@ -100,7 +100,7 @@ package actor RecoveryPointService: LoopActor, NodeCallHandler {
 
     private func respond(to request: PointRequest) async -> PointStatus? {
         guard !isStopped else { return nil }
-        return await scheduler.serve(request)?.shifted(by: -now.rawValue)
+        return await scheduler.serve(request)?.shifted(by: Nanoseconds(-now.rawValue))
     }
 
     /// `nil` if no metadata leader with an object store responds.
@@ -114,7 +114,7 @@ package actor RecoveryPointService: LoopActor, NodeCallHandler {
                 request,
                 to: leader,
                 within: Self.callTimeout
-            ).shifted(by: now.rawValue)
+            ).shifted(by: Nanoseconds(now.rawValue))
         else { return nil }
         await scheduler.adopt(status)
         return status
@@ -157,7 +157,7 @@ package actor RecoveryPointService: LoopActor, NodeCallHandler {
             if let failure, now - began >= Self.retryTime {
                 return .failed(reason: "no recovery point was written: \(failure)")
             }
-            await loop.sleep(nanoseconds: Self.pollInterval)
+            await loop.sleep(for: Self.pollInterval)
         }
         return .failed(
             reason: isStopped
@@ -204,10 +204,12 @@ package actor RecoveryPointService: LoopActor, NodeCallHandler {
     }
 
     package func sampleMetrics() async {
-        metrics.age.set(Int(age(await scheduler.status) / .seconds(1)))
+        metrics.age.set(Int(age(await scheduler.status).wholeSeconds))
     }
 
-    private func age(_ status: PointStatus) -> Int64 { now - (status.newest?.began ?? startTime) }
+    private func age(_ status: PointStatus) -> Nanoseconds {
+        now - (status.newest?.began ?? startTime)
+    }
 
     /// Describes the faults of the cluster's recovery points, as sentences.
     package func issues() async -> [String] {
@@ -219,7 +221,7 @@ package actor RecoveryPointService: LoopActor, NodeCallHandler {
         let reason =
             sources.published.current.obstacleToRecoveryPoints
             ?? (reported == nil ? Self.noLeader : status.failure?.reason ?? "uploads are under way")
-        issues.append("no recovery point for \(age / .seconds(1)) seconds: \(reason)")
+        issues.append("no recovery point for \(age.wholeSeconds) seconds: \(reason)")
         return issues
     }
 }

@@ -14,8 +14,8 @@ import Platform
 ///
 /// Every node does all of it, and each step takes effect once, so any node may crash at any time.
 package struct MetadataRestorer: Sendable {
-    private static let retryInterval = Int64.milliseconds(250)
-    private static let progressInterval = Int64.milliseconds(100)
+    private static let retryInterval = Nanoseconds.milliseconds(250)
+    private static let progressInterval = Nanoseconds.milliseconds(100)
     /// Downloads that fail their checksum before the point counts as damaged.
     private static let damagedAttempts = 3
     /// Per command, unless one topic has more.
@@ -94,7 +94,7 @@ package struct MetadataRestorer: Sendable {
                         logger.warning("the restore waits", ["reason": reason])
                     }
                 }
-                await loop.sleep(nanoseconds: Self.retryInterval)
+                await loop.sleep(for: Self.retryInterval)
             }
         }
         Task.immediate(executorPreference: loop) { await finish() }
@@ -337,7 +337,7 @@ package struct MetadataRestorer: Sendable {
             {
                 continue
             }
-            await metadata.loop.sleep(nanoseconds: Self.progressInterval)
+            await metadata.loop.sleep(for: Self.progressInterval)
         }
         await saved.release()
         logger.info("the restore is done", ["point": published.current.restore?.point ?? ""])

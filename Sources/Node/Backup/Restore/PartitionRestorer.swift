@@ -18,10 +18,10 @@ import RaftRuntime
 /// Nothing else is proposed until then, so the next leader can begin again wherever the previous
 /// one stopped.
 package final class PartitionRestorer: LeadershipGate {
-    private static let retryInterval = Int64.milliseconds(100)
+    private static let retryInterval = Nanoseconds.milliseconds(100)
     private static let offsetBatchBytes = 1 << 20
     /// The clocks may never agree, and the restore must end all the same.
-    private static let comparisonTimeout = Int64.seconds(5)
+    private static let comparisonTimeout = Nanoseconds.seconds(5)
 
     private let localNode: LocalNode
     /// `nil` on a node without an object store.
@@ -70,7 +70,7 @@ package final class PartitionRestorer: LeadershipGate {
                 {
                     localNode.leaders.abandon(partition.groupID)
                 }
-                await loop.sleep(nanoseconds: Self.retryInterval)
+                await loop.sleep(for: Self.retryInterval)
             }
         }
     }
@@ -81,7 +81,7 @@ package final class PartitionRestorer: LeadershipGate {
         guard localNode.calls() != nil else { return }
         let deadline = loop.clock.monotonic + Self.comparisonTimeout
         while localNode.clusterClock.isStarting, loop.clock.monotonic < deadline {
-            await loop.sleep(nanoseconds: Self.retryInterval)
+            await loop.sleep(for: Self.retryInterval)
         }
     }
 

@@ -4,7 +4,7 @@ import Platform
 /// Downloads the recovery point of a restore once per node, however many partitions wait for it.
 package actor SavedClusterCache: LoopActor {
     /// After a failure, so that callers may ask again at once.
-    private static let backoff = Int64.milliseconds(500)
+    private static let backoff = Nanoseconds.milliseconds(500)
 
     package nonisolated let loop: EventLoop
 
@@ -52,7 +52,7 @@ package actor SavedClusterCache: LoopActor {
                     ["point": point, "error": "\(error)"]
                 )
             }
-            await loop.sleep(nanoseconds: Self.backoff)
+            await loop.sleep(for: Self.backoff)
             download = nil
             return .failure(error)
         }

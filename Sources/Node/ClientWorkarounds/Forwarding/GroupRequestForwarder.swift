@@ -18,7 +18,7 @@ import Synchronization
 /// that they remember runs, and librdkafka's consumer never repeats a refused OffsetFetch.
 package final class GroupRequestForwarder: Sendable {
     /// How long a request waits for a coordinator, as during an election.
-    private static let timeout = Int64.seconds(5)
+    private static let timeout = Nanoseconds.seconds(5)
     /// A quarter of the calls that a node serves for one peer, which leaves capacity for others.
     private static let maxCalls = 64
 
@@ -91,7 +91,7 @@ package final class GroupRequestForwarder: Sendable {
         var isRetry = false
         attempts: while Request.lacksCoordinator(response) {
             if isRetry {
-                await client.loop.sleep(nanoseconds: RunningNodes.pollInterval)
+                await client.loop.sleep(for: RunningNodes.pollInterval)
                 // A waiting request hides the connection's end, and its client may have committed
                 // elsewhere by now.
                 if Request.apiKey == .offsetCommit, client.waitingAPI != nil { break }
@@ -130,7 +130,7 @@ package final class GroupRequestForwarder: Sendable {
         version: Int16,
         to node: NodeID,
         _ context: RequestContext,
-        within nanoseconds: Int64
+        within nanoseconds: Nanoseconds
     ) async -> Attempt<Request.Response> {
         let callCount = calls.add(1, ordering: .relaxed).newValue
         defer { calls.subtract(1, ordering: .relaxed) }

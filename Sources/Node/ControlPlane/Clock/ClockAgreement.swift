@@ -19,13 +19,13 @@ struct ClockReading: Sendable, Equatable, BinaryCodable {
 struct ClockAgreement {
     struct Peer {
         /// Milliseconds by which the peer's system clock is ahead of this node's.
-        let offset: Int64
+        let offset: Milliseconds
         /// The time of the peer's system clock.
         let wall: WallTime
         private(set) var trusted: TrustedTime?
 
         /// `age`: milliseconds since the reading; `ownWall`: this node's system clock now.
-        init(_ reading: ClockReading, age: Int64, ownWall: WallTime) {
+        init(_ reading: ClockReading, age: Milliseconds, ownWall: WallTime) {
             wall = reading.wall + age
             offset = wall - ownWall
             trusted = reading.trusted
@@ -34,7 +34,7 @@ struct ClockAgreement {
     }
 
     /// Milliseconds by which the agreed time is ahead of this node's system clock.
-    let offset: Int64
+    let offset: Milliseconds
     private let nodeCount: Int
     /// The trusted times of the peers whose reference matches the agreed time, earliest first.
     private let others: [TrustedTime]

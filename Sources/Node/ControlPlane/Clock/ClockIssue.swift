@@ -5,20 +5,20 @@ import Platform
 /// Why nothing expires by time on this node; lengths are in milliseconds, negative for behind.
 enum ClockIssue: Equatable {
     case noMajority
-    case differsFromMajority(by: Int64)
-    case jumped(by: Int64)
-    case advancedWhileDown(by: Int64, wait: Int64)
+    case differsFromMajority(by: Milliseconds)
+    case jumped(by: Milliseconds)
+    case advancedWhileDown(by: Milliseconds, wait: Milliseconds)
     case unreadableRecord(path: String)
 
     static let kind = "clock"
 
     /// `skew` is how far the system clock is ahead of the reference; `isCompared` is true if the
     /// last comparison is recent.
-    init?(_ trusted: TrustedTime, skew: Int64, isCompared: Bool) {
+    init?(_ trusted: TrustedTime, skew: Milliseconds, isCompared: Bool) {
         if abs(skew) > ClusterClock.maxSkew {
             self = isCompared ? .differsFromMajority(by: skew) : .noMajority
         } else if trusted.hasJumped {
-            self = .jumped(by: trusted.reference.rawValue - trusted.time.rawValue)
+            self = .jumped(by: Milliseconds(trusted.reference.rawValue - trusted.time.rawValue))
         } else if trusted.wait > 0 {
             self = .advancedWhileDown(by: trusted.step, wait: trusted.wait)
         } else {
@@ -51,11 +51,11 @@ enum ClockIssue: Equatable {
         }
     }
 
-    private static func position(_ length: Int64) -> String {
+    private static func position(_ length: Milliseconds) -> String {
         text(abs(length)) + (length < 0 ? " behind" : " ahead of")
     }
 
-    private static func text(_ length: Int64) -> String {
+    private static func text(_ length: Milliseconds) -> String {
         let minutes = max(1, (length + 30_000) / 60_000)
         if minutes < 120 { return minutes == 1 ? "minute" : "\(minutes) minutes" }
         let hours = (minutes + 30) / 60

@@ -8,14 +8,14 @@ import Platform
 /// Sets the node's ``ClusterClock``, keeps its ``TrustedTime`` durable, and reports a wrong clock.
 package actor ClockKeeper: LoopActor, NodeCallHandler {
     private static let call = NodeCall(.clock, request: .nothing, response: ClockReading.layout)
-    private static let interval = Int64.seconds(1)
-    private static let startInterval = Int64.milliseconds(200)
-    private static let callTimeout = Int64.seconds(2)
-    /// In milliseconds: between comparisons while all is well, and between writes without a change.
-    private static let comparisonInterval: Int64 = 10_000
-    private static let saveInterval: Int64 = 600_000
-    /// In milliseconds: how long the clocks may stay uncompared before the health check reports it.
-    private static let comparisonTimeout: Int64 = 30_000
+    private static let interval = Nanoseconds.seconds(1)
+    private static let startInterval = Nanoseconds.milliseconds(200)
+    private static let callTimeout = Nanoseconds.seconds(2)
+    /// The time between comparisons while all is well, and between writes without a change.
+    private static let comparisonInterval: Milliseconds = 10_000
+    private static let saveInterval: Milliseconds = 600_000
+    /// How long the clocks may stay uncompared before the health check reports it.
+    private static let comparisonTimeout: Milliseconds = 30_000
 
     private enum State: Sendable {
         /// With the record of the last run, if there is one.
@@ -83,8 +83,8 @@ package actor ClockKeeper: LoopActor, NodeCallHandler {
         comparedAt = uptime
         if isStandalone { await check() }
         Task.immediate(executorPreference: loop) { [weak self, loop, isStandalone] in
-            if isStandalone { await loop.sleep(nanoseconds: Self.interval) }
-            while let pause = await self?.check() { await loop.sleep(nanoseconds: pause) }
+            if isStandalone { await loop.sleep(for: Self.interval) }
+            while let pause = await self?.check() { await loop.sleep(for: pause) }
         }
     }
 
@@ -105,7 +105,7 @@ package actor ClockKeeper: LoopActor, NodeCallHandler {
 
     /// - Returns: The time until the next check; `nil` once stopped.
     @discardableResult
-    private func check() async -> Int64? {
+    private func check() async -> Nanoseconds? {
         if case .unreadable = state {
             let found = await worker.run { [file, files = dataDisk.files] in Self.read(file, files)
             }

@@ -89,7 +89,7 @@ package struct ClusterFormation: Sendable {
                     ["waiting-for": unreachable.map(String.init).joined(separator: ",")]
                 )
             }
-            await network.loop.sleep(nanoseconds: .milliseconds(100))
+            await network.loop.sleep(for: .milliseconds(100))
         }
     }
 

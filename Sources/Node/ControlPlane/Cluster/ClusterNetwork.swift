@@ -163,28 +163,31 @@ package final class ClusterNetwork: NodeCalls, MetadataObserver {
     }
 
     /// Whether the registered process has sent a heartbeat within that time and is still connected.
-    package func hasHeartbeat(_ broker: MetadataImage.Broker, within nanoseconds: Int64) -> Bool {
+    package func hasHeartbeat(
+        _ broker: MetadataImage.Broker,
+        within nanoseconds: Nanoseconds
+    ) -> Bool {
         let incarnation = dispatcher.withLock { $0 }?
-            .incarnation(of: ReplicaID(node: broker.id), contactWithin: nanoseconds)
+            .incarnation(of: ReplicaID(node: broker.id), contactWithin: nanoseconds.rawValue)
         return incarnation.map { NodeIncarnation.id(of: $0) } == broker.registration.incarnation
     }
 
     /// The nanoseconds since another node's last heartbeat; `nil` if none has arrived.
-    package func silence(of node: NodeID) -> Int64? {
-        dispatcher.withLock { $0 }?.silence(of: ReplicaID(node: node))
+    package func silence(of node: NodeID) -> Nanoseconds? {
+        dispatcher.withLock { $0 }?.silence(of: ReplicaID(node: node)).map(Nanoseconds.init(_:))
     }
 
     package func call(
         _ node: NodeID,
         _ operation: NodeOperation,
         _ payload: ByteRope,
-        within nanoseconds: Int64
+        within nanoseconds: Nanoseconds
     ) async throws(PeerCallError) -> ByteSlice {
         try await calls.call(
             ReplicaID(node: node),
             operation.rawValue,
             payload,
-            within: nanoseconds
+            within: nanoseconds.rawValue
         )
     }
 

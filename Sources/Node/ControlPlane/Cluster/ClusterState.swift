@@ -10,7 +10,7 @@ import RaftRuntime
 ///
 /// A standalone node is a cluster of one.
 package final class ClusterState: Sendable {
-    private static let statusTimeout = Int64.seconds(1)
+    private static let statusTimeout = Nanoseconds.seconds(1)
 
     package let nodeID: NodeID
     /// The first event loop, on which everything runs that exists once per node.

@@ -99,16 +99,19 @@ package final class FramedWire: ClusterWire {
 
     /// - Parameters:
     ///   - settings: The identity and resources of the node.
-    ///   - keepAlive: The longest time between two sends, and between two attempts to reach a peer,
-    ///     in nanoseconds; `nil` for the default.
+    ///   - keepAlive: The longest time between two sends, and between two attempts to reach a peer;
+    ///     `nil` for the default.
     ///   - secret: The secret that peers prove in the handshake.
-    package init(_ settings: WireSettings, keepAlive: Int64? = nil, secret: (any PeerSecret)? = nil)
-    {
+    package init(
+        _ settings: WireSettings,
+        keepAlive: Nanoseconds? = nil,
+        secret: (any PeerSecret)? = nil
+    ) {
         var configuration = FramedTransportConfiguration(settings, secret: secret)
         if let keepAlive {
-            configuration.keepAliveNanoseconds = keepAlive
-            configuration.stallNanoseconds = 5 * keepAlive
-            configuration.maxBackoffNanoseconds = keepAlive
+            configuration.keepAliveNanoseconds = keepAlive.rawValue
+            configuration.stallNanoseconds = 5 * keepAlive.rawValue
+            configuration.maxBackoffNanoseconds = keepAlive.rawValue
         }
         frames = FramedTransport(
             configuration,

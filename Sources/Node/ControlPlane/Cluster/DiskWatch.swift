@@ -11,7 +11,7 @@ import WriteAheadLog
 package actor DiskWatch: LoopActor, NodeCallHandler {
     private struct Report: Sendable {
         let reason: String
-        let nanoseconds: Int64
+        let nanoseconds: Nanoseconds
     }
 
     /// Time is counted in ticks, so that a pause of the whole process is not taken for a hang.
@@ -25,11 +25,14 @@ package actor DiskWatch: LoopActor, NodeCallHandler {
         request: Layout(
             Report.init,
             fields: Field(\.reason, as: .shortText),
-            Field(\.nanoseconds, as: Int64.layout.within(0...Int64.max / 4))
+            Field(
+                \.nanoseconds,
+                as: Int64.layout.within(0...Int64.max / 4).typed(as: Nanoseconds.self)
+            )
         ),
         response: .nothing
     )
-    private static let tick = Int64.seconds(1)
+    private static let tick = Nanoseconds.seconds(1)
     private static let ticksBetweenProbes = 5
 
     package nonisolated let loop: EventLoop
@@ -47,12 +50,14 @@ package actor DiskWatch: LoopActor, NodeCallHandler {
     package init(
         _ cluster: ClusterState,
         walDirectory: String,
-        timeoutMilliseconds: Int64,
+        timeoutMilliseconds: Milliseconds,
         worker: Worker,
         metrics: MetricsRegistry
     ) {
         (loop, self.cluster, self.worker) = (cluster.loop, cluster, worker)
-        timeoutTicks = Int((Int64.milliseconds(timeoutMilliseconds) + Self.tick - 1) / Self.tick)
+        timeoutTicks = Int(
+            (timeoutMilliseconds.inNanoseconds + Self.tick - 1).divided(by: Self.tick)
+        )
         diskProbe = DiskProbe(
             walDirectory: walDirectory,
             dataDirectory: cluster.dataDisk.dataDirectory,
@@ -76,7 +81,7 @@ package actor DiskWatch: LoopActor, NodeCallHandler {
     }
 
     package func start() {
-        timer = loop.schedule(after: Self.tick) { [weak self] in self?.onLoop { $0.check() } }
+        timer = loop.schedule(in: Self.tick) { [weak self] in self?.onLoop { $0.check() } }
     }
 
     package func stop() {

@@ -24,11 +24,11 @@ package actor GenerationKeeper: LoopActor, NodeCallHandler {
     private enum Stage { case starting, registered, stopped }
 
     private static let call = NodeCall(.exchangeStamps, request: .rest, response: .rest)
-    private static let interval = Int64.seconds(1)
+    private static let interval = Nanoseconds.seconds(1)
     /// The first rounds come quickly, since that is when peers connect.
-    private static let quickInterval = Int64.milliseconds(100)
+    private static let quickInterval = Nanoseconds.milliseconds(100)
     private static let quickRounds = 20
-    private static let foreignPeerLifetime = Int64.seconds(15)
+    private static let foreignPeerLifetime = Nanoseconds.seconds(15)
 
     package nonisolated let loop: EventLoop
 
@@ -86,7 +86,7 @@ package actor GenerationKeeper: LoopActor, NodeCallHandler {
     package func limitRollback(toGroupsBelow group: UInt64) async -> Rollback? {
         while stage != .stopped, let rollback = stored.rollback, rollback.firstLaterGroup == nil {
             let isStored = await store { $0.rollback?.firstLaterGroup = group }
-            if !isStored { await loop.sleep(nanoseconds: Self.interval) }
+            if !isStored { await loop.sleep(for: Self.interval) }
         }
         return stored.rollback
     }
@@ -110,7 +110,7 @@ package actor GenerationKeeper: LoopActor, NodeCallHandler {
         guard stage != .stopped else { return }
         rounds += 1
         let delay = rounds <= Self.quickRounds ? Self.quickInterval : Self.interval
-        _ = loop.schedule(after: delay) { [weak self] in
+        _ = loop.schedule(in: delay) { [weak self] in
             guard let self else { return }
             Task.immediate(executorPreference: self.loop) {
                 await self.runRound()

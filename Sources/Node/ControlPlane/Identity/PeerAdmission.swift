@@ -38,8 +38,8 @@ package final class PeerAdmission: PeerVerifier {
     }
 
     /// The overtaken stamps of one stall arrive within this time; an old copy keeps sending them.
-    private static let overtakenBurst = Int64.seconds(1)
-    private static let overtakenMemory = Int64.seconds(10)
+    private static let overtakenBurst = Nanoseconds.seconds(1)
+    private static let overtakenMemory = Nanoseconds.seconds(10)
 
     private let state: Mutex<State>
     private let stageAtStart: DirectoryStamp.Stage

@@ -11,10 +11,10 @@ import Synchronization
 /// It owns the ``LeaderDuties`` of each loop and handles their reports.
 package final class ClusterDuties: Sendable {
     /// How long a planned stop waits for others to take over.
-    private static let timeout = Int64.seconds(4)
-    private static let metadataTimeout = Int64.seconds(1)
+    private static let timeout = Nanoseconds.seconds(4)
+    private static let metadataTimeout = Nanoseconds.seconds(1)
     /// How long clients are redirected to the new leaders before connections are closed.
-    private static let redirectPeriod = Int64.milliseconds(200)
+    private static let redirectPeriod = Nanoseconds.milliseconds(200)
 
     private let nodeID: NodeID
     private let loop: EventLoop
@@ -113,7 +113,7 @@ package final class ClusterDuties: Sendable {
             metadata: true,
             until: loop.clock.monotonic + Self.metadataTimeout
         )
-        let took = (loop.clock.monotonic - began) / 1_000_000
+        let took = (loop.clock.monotonic - began).inMilliseconds
         if left + moved > 0 {
             log.warning(
                 "leaderships were not taken over in time; others will be elected",
@@ -122,7 +122,7 @@ package final class ClusterDuties: Sendable {
         } else {
             log.info("leaderships are handed over", ["milliseconds": "\(took)"])
         }
-        await loop.sleep(nanoseconds: Self.redirectPeriod)
+        await loop.sleep(for: Self.redirectPeriod)
     }
 
     private func handOver(metadata: Bool, until deadline: MonotonicTime) async -> Int {
@@ -140,7 +140,7 @@ package final class ClusterDuties: Sendable {
                 counts = round.counts
             }
             guard left > 0, loop.clock.monotonic < deadline else { return left }
-            await loop.sleep(nanoseconds: .milliseconds(10))
+            await loop.sleep(for: .milliseconds(10))
         }
     }
 }

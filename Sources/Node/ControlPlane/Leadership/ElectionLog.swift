@@ -7,7 +7,7 @@ import Synchronization
 /// Logs each metadata leader, and a summary of partition elections.
 package final class ElectionLog: PartitionObserver {
     /// A failure moves many leaderships within this time.
-    private static let period = Int64.seconds(2)
+    private static let period = Nanoseconds.seconds(2)
 
     private let loop: EventLoop
     private let log = Logger("cluster")
@@ -31,7 +31,7 @@ package final class ElectionLog: PartitionObserver {
             return elected.isEmpty
         }
         guard isFirst else { return }
-        loop.execute { [self] in _ = loop.schedule(after: Self.period) { self.summarize() } }
+        loop.execute { [self] in _ = loop.schedule(in: Self.period) { self.summarize() } }
     }
 
     private func metadataLeaderChanged(to leader: KnownLeader) {

@@ -10,7 +10,7 @@ import RaftRuntime
 /// it lags until it is seen to have caught up. If the transport holds appends back, the check that
 /// counts is as much older as they may be delayed.
 struct InSyncWatch {
-    private static let timeout = Int64.seconds(2)
+    private static let timeout = Nanoseconds.seconds(2)
 
     /// The end of the leader's log at the last check that counts.
     private var mark: LogIndex
@@ -36,7 +36,7 @@ struct InSyncWatch {
         _ status: RaftStatus,
         linked peers: PeerView,
         cameBack: (ReplicaID) -> MonotonicTime?,
-        transportDelay: Int64 = 0,
+        transportDelay: Nanoseconds = 0,
         at now: MonotonicTime
     ) -> [ReplicaID] {
         var current: [(id: ReplicaID, at: MonotonicTime)] = []

@@ -27,12 +27,12 @@ actor LeaderDuties: LoopActor {
         var isReported = false
     }
 
-    private static let interval = Int64.milliseconds(500)
-    private static let soon = Int64.milliseconds(100)
+    private static let interval = Nanoseconds.milliseconds(500)
+    private static let soon = Nanoseconds.milliseconds(100)
     /// How long a membership report has to take effect before it is repeated.
-    private static let reportTimeout = Int64.seconds(2)
+    private static let reportTimeout = Nanoseconds.seconds(2)
     /// The minimum time for which a group is led before balancing transfers it.
-    private static let stay = Int64.seconds(10)
+    private static let stay = Nanoseconds.seconds(10)
     /// The maximum number of concurrent leadership transfers during a planned stop.
     private static let concurrentHandovers = 64
 
@@ -135,11 +135,11 @@ actor LeaderDuties: LoopActor {
 
     // MARK: Checks
 
-    private func schedule(after delay: Int64) {
+    private func schedule(after delay: Nanoseconds) {
         let deadline = loop.clock.monotonic + delay
         if let timer, timer.body != nil, MonotonicTime(timer.deadline) <= deadline { return }
         timer?.cancel()
-        timer = loop.schedule(after: delay) { [weak self] in
+        timer = loop.schedule(in: delay) { [weak self] in
             self?.onLoop { $0.check() }
         }
     }
@@ -201,7 +201,7 @@ actor LeaderDuties: LoopActor {
             status,
             linked: manager.peers,
             cameBack: { manager.cameBack($0).map(MonotonicTime.init(_:)) },
-            transportDelay: manager.replica(groupID)?.transportDelay ?? 0,
+            transportDelay: Nanoseconds(manager.replica(groupID)?.transportDelay ?? 0),
             at: loop.clock.monotonic
         )
         let reported = known.isReported ? inSync.voters(of: groupID, in: status.term) : nil

@@ -10,19 +10,19 @@ import Platform
 /// after a broker came or went, moves a few at a time, and backs off from a group after an attempt.
 /// It runs no checks while nothing has changed and every disk has free space.
 actor LeadershipBalance: LoopActor {
-    private static let settleDelay = Int64.seconds(3)
-    private static let pause = Int64.milliseconds(500)
+    private static let settleDelay = Nanoseconds.seconds(3)
+    private static let pause = Nanoseconds.milliseconds(500)
     /// The pause while only waiting for free space on a disk.
-    private static let longPause = Int64.seconds(2)
+    private static let longPause = Nanoseconds.seconds(2)
     private static let transfersPerRound = 8
     /// The backoff after a transfer, doubled each time the group's leadership returns, for example
     /// from a node that cannot read the whole log.
-    private static let backoff = Int64.seconds(10)
-    private static let longestBackoff = Int64.seconds(3_600)
+    private static let backoff = Nanoseconds.seconds(10)
+    private static let longestBackoff = Nanoseconds.seconds(3_600)
     /// The backoff for a group that could not be transferred.
-    private static let shortBackoff = Int64.seconds(1)
+    private static let shortBackoff = Nanoseconds.seconds(1)
     /// The backoff for a group whose preferred leader has trimmed its replica.
-    private static let trimmedBackoff = Int64.seconds(60)
+    private static let trimmedBackoff = Nanoseconds.seconds(60)
 
     nonisolated let loop: EventLoop
 
@@ -52,7 +52,7 @@ actor LeadershipBalance: LoopActor {
     /// When groups that were tried may be tried again.
     private var retryTimes: [UInt64: MonotonicTime] = [:]
     /// The next backoff for each group that was transferred.
-    private var backoffs: [UInt64: Int64] = [:]
+    private var backoffs: [UInt64: Nanoseconds] = [:]
 
     init(_ moves: LeadershipMoves, duties: [LeaderDuties], worker: Worker) {
         loop = moves.cluster.metadata.loop
@@ -104,7 +104,7 @@ actor LeadershipBalance: LoopActor {
         while needsCheck && isEnabled {
             let now = loop.clock.monotonic
             guard now >= settlesAt else {
-                await loop.sleep(nanoseconds: settlesAt - now)
+                await loop.sleep(for: settlesAt - now)
                 continue
             }
             // Changes that arrive meanwhile are handled in the next round.
@@ -132,7 +132,7 @@ actor LeadershipBalance: LoopActor {
             // Check again for groups in backoff or over the round's limit, and for free space.
             if !own.isEmpty || found.hasFullDisk { needsCheck = true }
             await loop.sleep(
-                nanoseconds: own.isEmpty && found.hasFullDisk ? Self.longPause : Self.pause
+                for: own.isEmpty && found.hasFullDisk ? Self.longPause : Self.pause
             )
         }
         isRunning = false

@@ -14,7 +14,7 @@ struct LeadershipHandover {
     /// Raft aborts a transfer after an election timeout, whatever the cause, so it is retried.
     private static let mostAttempts = 4
     /// The pause between attempts, in which proposals are accepted.
-    private static let pause = Int64.milliseconds(100)
+    private static let pause = Nanoseconds.milliseconds(100)
 
     private let partition: Partition
     private let target: ReplicaID
@@ -91,7 +91,7 @@ struct LeadershipHandover {
     ///
     /// Raft resets the followers' activity after every election timeout, and knows it again a
     /// heartbeat later.
-    private func next(after nanoseconds: Int64, _ status: RaftStatus) -> NextStep {
+    private func next(after nanoseconds: Nanoseconds, _ status: RaftStatus) -> NextStep {
         if attempts == 0 { return .begin }
         guard attempts < Self.mostAttempts, replica.manager.peers.isLinked(target) else {
             return .giveUp
@@ -100,7 +100,7 @@ struct LeadershipHandover {
             return nanoseconds < Self.pause ? .wait : .begin
         }
         let raft = replica.manager.config
-        let timeout = Int64.milliseconds(Int64(raft.electionTicks * raft.tickMilliseconds))
+        let timeout = Nanoseconds.milliseconds(Int64(raft.electionTicks * raft.tickMilliseconds))
         return nanoseconds < timeout ? .wait : .giveUp
     }
 

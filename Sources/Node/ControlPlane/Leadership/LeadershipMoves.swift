@@ -16,11 +16,11 @@ package struct LeadershipMoves: NodeCallHandler {
         response: LeadershipTransfer.layout
     )
     /// The transfer and the call must end within the timeout of an admin request.
-    private static let transferTimeout = Int64.milliseconds(4_000)
-    private static let callTimeout = Int64.milliseconds(4_300)
+    private static let transferTimeout = Nanoseconds.milliseconds(4_000)
+    private static let callTimeout = Nanoseconds.milliseconds(4_300)
     /// How long to wait for a leader before responding that the partition has none.
-    private static let leaderTimeout = Int64.milliseconds(500)
-    private static let pause = Int64.milliseconds(10)
+    private static let leaderTimeout = Nanoseconds.milliseconds(500)
+    private static let pause = Nanoseconds.milliseconds(10)
 
     let cluster: ClusterState
 
@@ -51,7 +51,7 @@ package struct LeadershipMoves: NodeCallHandler {
             guard outcome == .leaderless, clock.monotonic < deadline else {
                 return outcome
             }
-            await cluster.loop.sleep(nanoseconds: Self.pause)
+            await cluster.loop.sleep(for: Self.pause)
         }
     }
 
@@ -126,7 +126,7 @@ package struct LeadershipMoves: NodeCallHandler {
         if let refusal = handover.refusal { return refusal }
         while true {
             if let outcome = handover.step(at: loop.clock.monotonic) { return outcome }
-            await loop.sleep(nanoseconds: Self.pause)
+            await loop.sleep(for: Self.pause)
         }
     }
 }

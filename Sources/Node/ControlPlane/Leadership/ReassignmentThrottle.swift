@@ -26,7 +26,7 @@ final class ReassignmentThrottle: LearnerThrottle {
             let perTick = Double(rate) * tickSeconds
             let elapsed = max(0, now - (refilledAt ?? now))
             balance = min(
-                balance + Double(rate) * Double(elapsed) / 1e9,
+                balance + Double(rate) * Double(elapsed.rawValue) / 1e9,
                 Self.burstTicks * perTick
             )
             refilledAt = max(now, refilledAt ?? now)

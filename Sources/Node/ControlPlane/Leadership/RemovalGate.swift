@@ -15,7 +15,7 @@ final class RemovalGate: @unchecked Sendable {
     }
 
     /// How long a result is used.
-    private static let lifetime = Int64.milliseconds(500)
+    private static let lifetime = Nanoseconds.milliseconds(500)
 
     private let shard: PartitionShard
     /// By Raft group.

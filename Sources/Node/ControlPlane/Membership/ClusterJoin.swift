@@ -8,7 +8,7 @@ import Raft
 ///
 /// It runs before the data directory is opened, so a node that is refused leaves none behind.
 package struct ClusterJoin {
-    private static let pause = Int64.milliseconds(500)
+    private static let pause = Nanoseconds.milliseconds(500)
 
     let broker: BrokerSettings
     let cluster: ClusterSettings
@@ -113,7 +113,7 @@ package struct ClusterJoin {
                     "the node waits for a member named in join; " + reasons.joined(separator: "; ")
                 Logger("cluster").warning(text)
             }
-            await platform.loops[0].sleep(nanoseconds: Self.pause)
+            await platform.loops[0].sleep(for: Self.pause)
         }
     }
 

@@ -15,7 +15,7 @@ import RaftTransport
 /// it is not linked with. The exchange admits a new node, brings new members to a node whose
 /// metadata is old, and notifies a node of its removal.
 package actor MemberDiscovery: LoopActor {
-    private static let interval = Int64.seconds(1)
+    private static let interval = Nanoseconds.seconds(1)
 
     package nonisolated let loop: EventLoop
 
@@ -110,7 +110,7 @@ package actor MemberDiscovery: LoopActor {
     // MARK: Exchanging lists
 
     private func scheduleRound() {
-        _ = loop.schedule(after: Self.interval) { [weak self] in self?.onLoop { $0.runRound() } }
+        _ = loop.schedule(in: Self.interval) { [weak self] in self?.onLoop { $0.runRound() } }
     }
 
     private func runRound() {

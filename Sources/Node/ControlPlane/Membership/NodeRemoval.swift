@@ -9,8 +9,8 @@ import Security
 /// Replaces, drains and removes nodes at an operator's request.
 package struct NodeRemoval: Sendable {
     /// Shorter than the timeout of an admin request.
-    private static let timeout = Int64.milliseconds(4_000)
-    private static let pause = Int64.milliseconds(20)
+    private static let timeout = Nanoseconds.milliseconds(4_000)
+    private static let pause = Nanoseconds.milliseconds(20)
 
     private let cluster: ClusterState
     /// The client on whose behalf the metadata is changed; `nil` for the admin port, which has
@@ -51,7 +51,7 @@ package struct NodeRemoval: Sendable {
             guard cluster.loop.clock.monotonic < deadline else {
                 return .unavailable(reason: "node \(id) is still in the metadata quorum; ask again")
             }
-            await cluster.loop.sleep(nanoseconds: Self.pause)
+            await cluster.loop.sleep(for: Self.pause)
         }
         return await write(.unregisterBroker(id: id))
     }
@@ -96,7 +96,7 @@ package struct NodeRemoval: Sendable {
 
     /// The caller may be on any loop, and a timer is set only from its own.
     private func wait(
-        _ nanoseconds: Int64,
+        _ nanoseconds: Nanoseconds,
         until holds: @escaping @Sendable (MetadataImage) -> Bool
     ) async {
         await Task(executorPreference: cluster.loop) { [cluster] in

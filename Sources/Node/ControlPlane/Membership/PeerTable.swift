@@ -19,7 +19,7 @@ struct PeerTable: Sendable {
     }
 
     static let maxCandidates = 64
-    static let candidateLifetime = Int64.seconds(60)
+    static let candidateLifetime = Nanoseconds.seconds(60)
 
     let own: MemberList.Member
     private let settings: ClusterSettings

@@ -5,7 +5,7 @@ import Platform
 
 /// Registers this node as a broker, keeps it registered, and announces its shutdown.
 package struct BrokerLifecycle: MetadataObserver {
-    private static let registrationPause = Int64.milliseconds(500)
+    private static let registrationPause = Nanoseconds.milliseconds(500)
     private static let log = Logger("metadata")
 
     let registration: BrokerRegistration
@@ -42,7 +42,7 @@ package struct BrokerLifecycle: MetadataObserver {
                 waiting.holds(because: error.message) {
                     Self.log.warning("the node cannot register yet: \(error.message)")
                 }
-                await metadata.loop.sleep(nanoseconds: Self.registrationPause)
+                await metadata.loop.sleep(for: Self.registrationPause)
             }
         }
     }
@@ -74,13 +74,13 @@ package struct BrokerLifecycle: MetadataObserver {
     /// Notifies the cluster that this node is about to stop; gives up after the timeout.
     static func announceShutdown(
         in metadata: isolated MetadataService,
-        within nanoseconds: Int64
+        within nanoseconds: Nanoseconds
     ) async {
         let command = MetadataCommand(.stopBroker(id: metadata.nodeID, epoch: metadata.brokerEpoch))
         let deadline = metadata.clock.system.monotonic + nanoseconds
         while metadata.clock.system.monotonic < deadline {
             if case .responded = await metadata.attempt(command, deadline) { return }
-            await metadata.loop.sleep(nanoseconds: MetadataService.pause)
+            await metadata.loop.sleep(for: MetadataService.pause)
         }
     }
 }

@@ -14,14 +14,14 @@ import RaftRuntime
 /// those delayed by a network partition can arrive long after their process is gone, and would
 /// cancel an operator's declaration that its disk is lost.
 package actor BrokerWatch: LoopActor, MetadataObserver {
-    private static let leastInterval = Int64.milliseconds(100)
+    private static let leastInterval = Nanoseconds.milliseconds(100)
 
     package nonisolated let loop: EventLoop
 
     private let nodeID: NodeID
     private let incarnation: KafkaUUID
     /// Nanoseconds between checks.
-    private let interval: Int64
+    private let interval: Nanoseconds
     private weak let metadata: MetadataService?
     private let network: ClusterNetwork
     private let voters: MetadataVoters
@@ -38,7 +38,7 @@ package actor BrokerWatch: LoopActor, MetadataObserver {
         loop = metadata.loop
         nodeID = network.nodeID
         incarnation = NodeIncarnation.id(of: network.identity.incarnation)
-        let tick = Int64.milliseconds(Int64(network.settings.raft.tickMilliseconds))
+        let tick = Nanoseconds.milliseconds(Int64(network.settings.raft.tickMilliseconds))
         interval = max(Self.leastInterval, tick)
         self.metadata = metadata
         self.network = network
@@ -58,7 +58,7 @@ package actor BrokerWatch: LoopActor, MetadataObserver {
 
     private func schedule() {
         let generation = generation
-        _ = loop.schedule(after: interval) { [weak self] in
+        _ = loop.schedule(in: interval) { [weak self] in
             guard let self else { return }
             Task.immediate(executorPreference: self.loop) { await self.check(in: generation) }
         }

@@ -8,7 +8,7 @@ import Platform
 /// A release that cannot read the directory then refuses it before it opens a log. The metadata
 /// log has the level too, so a failed write loses nothing; the next start repeats it.
 package struct FeatureLevelMarker: Sendable {
-    private static let checkInterval = Int64.seconds(600)
+    private static let checkInterval = Nanoseconds.seconds(600)
 
     let published: PublishedImage
     let files: FileSystem

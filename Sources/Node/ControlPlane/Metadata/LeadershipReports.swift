@@ -9,8 +9,8 @@ import Platform
 /// changes since. Each report is a metadata write, and creating many topics would otherwise cause
 /// one per partition. An isolated change is reported at once.
 actor LeadershipReports: LoopActor {
-    private static let pause = Int64.milliseconds(100)
-    private static let rest = Int64.milliseconds(50)
+    private static let pause = Nanoseconds.milliseconds(100)
+    private static let rest = Nanoseconds.milliseconds(50)
 
     nonisolated let loop: EventLoop
 
@@ -38,7 +38,7 @@ actor LeadershipReports: LoopActor {
         while !due.isEmpty || !members.isEmpty {
             await reportLeaderships()
             await reportMembers()
-            await loop.sleep(nanoseconds: Self.rest)
+            await loop.sleep(for: Self.rest)
         }
         isRunning = false
     }
@@ -67,7 +67,7 @@ actor LeadershipReports: LoopActor {
             for report in reports where due[report.groupID] == nil {
                 due[report.groupID] = report.leadership
             }
-            await loop.sleep(nanoseconds: Self.pause)
+            await loop.sleep(for: Self.pause)
         }
     }
 }

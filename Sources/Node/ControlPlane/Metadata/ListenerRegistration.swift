@@ -7,7 +7,7 @@ import Platform
 package actor ListenerRegistration: LoopActor, MetadataObserver {
     package nonisolated let loop: EventLoop
 
-    private static let pause = Int64.milliseconds(500)
+    private static let pause = Nanoseconds.milliseconds(500)
 
     private let own: BrokerRegistration
     private let listeners: [BrokerListener]
@@ -67,7 +67,7 @@ package actor ListenerRegistration: LoopActor, MetadataObserver {
                 log.warning("the node's listeners are not registered yet: \(error.message)")
                 if await metadata.hasFailed { return }
             }
-            if due != nil { await loop.sleep(nanoseconds: Self.pause) }
+            if due != nil { await loop.sleep(for: Self.pause) }
         }
     }
 }

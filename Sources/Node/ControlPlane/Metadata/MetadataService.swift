@@ -16,8 +16,8 @@ import WriteAheadLog
 /// publishes committed changes to the node. Group 0 is the partition `__chronik_metadata`-0. Only
 /// committed records change the image.
 package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, ReplicatedState {
-    package static let timeout = Int64.seconds(30)
-    package static let pause = Int64.milliseconds(20)
+    package static let timeout = Nanoseconds.seconds(30)
+    package static let pause = Nanoseconds.milliseconds(20)
 
     package nonisolated let loop: EventLoop
     package nonisolated let replicatedLog: ReplicatedLog
@@ -381,7 +381,7 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
                     let isOpen = command.isRetry && failure.code != .kafkaStorageError
                     throw isOpen ? .init(.requestTimedOut, failure.message) : failure
                 }
-                await loop.sleep(nanoseconds: Self.pause)
+                await loop.sleep(for: Self.pause)
             }
         }
     }
@@ -541,7 +541,7 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
         return replicatedLog.append(
             [builder.finish()],
             until: point,
-            timeoutMilliseconds: Int32(Self.timeout / 1_000_000)
+            timeoutMilliseconds: Int32(Self.timeout.inMilliseconds.rawValue)
         )
     }
 
@@ -572,7 +572,7 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
         until isOver: @escaping (DecisionPipeline, _ end: Offset) -> Bool
     ) async {
         guard unpublished != nil || !isOver(pipeline, appliedEnd) else { return }
-        let timer = loop.schedule(after: max(1, deadline - clock.system.monotonic)) {
+        let timer = loop.schedule(in: max(1, deadline - clock.system.monotonic)) {
             [weak self] in
             self?.onLoop {
                 $0.notifyApplied()

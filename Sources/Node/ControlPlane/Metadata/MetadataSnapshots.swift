@@ -31,7 +31,7 @@ enum MetadataSnapshots {
             "the metadata log now begins with a snapshot",
             [
                 "offset": "\(start)",
-                "milliseconds": "\((metadata.clock.system.monotonic - began) / 1_000_000)",
+                "milliseconds": "\((metadata.clock.system.monotonic - began).inMilliseconds)",
             ]
         )
         return start

@@ -14,7 +14,7 @@ package final class OfflineMetadataWatch: PartitionObserver, @unchecked Sendable
     // Unchecked: confined to the shard's loop.
 
     /// How long the node stays up: other partitions may need its votes.
-    package static let votingTime = Int64.seconds(3)
+    package static let votingTime = Nanoseconds.seconds(3)
 
     private let nodeID: NodeID
     private let loop: EventLoop
@@ -45,7 +45,7 @@ package final class OfflineMetadataWatch: PartitionObserver, @unchecked Sendable
         else { return }
         state = .ending
         let error = NodeError(offlineMetadataOf: nodeID, fault)
-        _ = loop.schedule(after: Self.votingTime) { [weak self] in
+        _ = loop.schedule(in: Self.votingTime) { [weak self] in
             if let self, state == .ending { owner.nodeWasRefused(error) }
         }
     }

@@ -61,7 +61,7 @@ extension QuorumDescription {
         }.sorted { $0.node < $1.node }
     }
 
-    private static let timeout = Int64.seconds(5)
+    private static let timeout = Nanoseconds.seconds(5)
 
     /// The quorum as its confirmed leader sees it; `nil` if there is no such leader in time.
     package static func current(in metadata: isolated MetadataService) async -> QuorumDescription? {
@@ -70,7 +70,7 @@ extension QuorumDescription {
             if let description = await askLeader(in: metadata, until: deadline) {
                 return description
             }
-            await metadata.loop.sleep(nanoseconds: MetadataService.pause)
+            await metadata.loop.sleep(for: MetadataService.pause)
         }
         return nil
     }

@@ -10,7 +10,7 @@ import RaftRuntime
 
 /// Starts and removes this node's replicas as the committed metadata says, in its order.
 package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
-    private static let retryNanoseconds = Int64.seconds(2)
+    private static let retryNanoseconds = Nanoseconds.seconds(2)
     /// At startup so many replicas start at once, which share thread wake-ups and WAL commits.
     private static let concurrentStarts = 256
 
@@ -339,7 +339,7 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
                     await self?.confirmedLeaving(groups)
                     return
                 }
-                await loop.sleep(nanoseconds: .milliseconds(500))
+                await loop.sleep(for: .milliseconds(500))
             }
         }
     }
@@ -556,7 +556,7 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
     }
 
     private func retryStart(_ groupID: UInt64) {
-        _ = loop.schedule(after: Self.retryNanoseconds) { [weak self] in
+        _ = loop.schedule(in: Self.retryNanoseconds) { [weak self] in
             self?.onLoop {
                 $0.queue.append(.start(groupID: groupID))
                 $0.runInBackground()

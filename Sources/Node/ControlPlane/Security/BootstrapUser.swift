@@ -35,10 +35,10 @@ package struct BootstrapUser: Sendable {
 package struct BootstrapUserCreation: Sendable {
     /// The wait for a feature level that all registered nodes support; a node that is down delays
     /// it longer.
-    private static let levelTimeout = Int64.seconds(5)
-    private static let levelCheckInterval = Int64.seconds(600)
-    private static let retryInterval = Int64.milliseconds(500)
-    private static let storageRetryInterval = Int64.seconds(10)
+    private static let levelTimeout = Nanoseconds.seconds(5)
+    private static let levelCheckInterval = Nanoseconds.seconds(600)
+    private static let retryInterval = Nanoseconds.milliseconds(500)
+    private static let storageRetryInterval = Nanoseconds.seconds(10)
     private static let logger = Logger("metadata")
 
     let user: BootstrapUser
@@ -83,7 +83,7 @@ package struct BootstrapUserCreation: Sendable {
                 // The node runs on, so no next start would try again once the disk has space.
                 guard case .noBootstrapUser(let cause) = error, cause.code == .kafkaStorageError
                 else { return }
-                await metadata.loop.sleep(nanoseconds: Self.storageRetryInterval)
+                await metadata.loop.sleep(for: Self.storageRetryInterval)
             }
         }
     }
@@ -104,7 +104,7 @@ package struct BootstrapUserCreation: Sendable {
                         ["reason": error.message]
                     )
                 }
-                await metadata.loop.sleep(nanoseconds: Self.retryInterval)
+                await metadata.loop.sleep(for: Self.retryInterval)
             }
         }
         report()

@@ -11,8 +11,8 @@ import Security
 package struct FirstUsers: Sendable {
     /// No bootstrap user has a colon in its name.
     private static let mark = ":first-users"
-    private static let levelTimeout = Int64.seconds(5)
-    private static let retryInterval = Int64.milliseconds(500)
+    private static let levelTimeout = Nanoseconds.seconds(5)
+    private static let retryInterval = Nanoseconds.milliseconds(500)
     private static let maxAttempts = 20
     private static let logger = Logger("metadata")
 
@@ -46,7 +46,7 @@ package struct FirstUsers: Sendable {
                 return
             } catch {
                 reason = error.message
-                await metadata.loop.sleep(nanoseconds: Self.retryInterval)
+                await metadata.loop.sleep(for: Self.retryInterval)
             }
         }
         Self.logger.error(

@@ -7,9 +7,9 @@ import Platform
 /// counts only for the calls that preceded it.
 package actor LoginCatchUp: LoopActor, CredentialCatchUp {
     /// The time between the end of one query and the next.
-    static let pause = Int64.milliseconds(50)
+    static let pause = Nanoseconds.milliseconds(50)
     /// How long the first call of a query waits for it.
-    static let timeout = Int64.seconds(1)
+    static let timeout = Nanoseconds.seconds(1)
 
     package nonisolated let loop: EventLoop
     /// `nil` on a standalone node, which has every change that it has acknowledged.
@@ -30,7 +30,7 @@ package actor LoginCatchUp: LoopActor, CredentialCatchUp {
         return await withUnsafeContinuation { continuation in
             let query = queries
             if waiting[query] == nil {
-                _ = loop.schedule(after: Self.timeout) { [weak self] in
+                _ = loop.schedule(in: Self.timeout) { [weak self] in
                     self?.onLoop { $0.end(query, isCurrent: false) }
                 }
             }
@@ -46,7 +46,7 @@ package actor LoginCatchUp: LoopActor, CredentialCatchUp {
             let query = queries
             queries += 1
             end(query, isCurrent: await metadata.isCurrent())
-            await loop.sleep(nanoseconds: Self.pause)
+            await loop.sleep(for: Self.pause)
         }
         isAsking = false
     }

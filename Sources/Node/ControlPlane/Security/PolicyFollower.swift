@@ -7,7 +7,7 @@ import ServerDefaults
 package actor PolicyFollower: LoopActor, MetadataObserver {
     package nonisolated let loop: EventLoop
 
-    private static let retryInterval = Int64.milliseconds(500)
+    private static let retryInterval = Nanoseconds.milliseconds(500)
 
     private let registration: BrokerRegistration
     private let report: ProtectionReport
@@ -86,7 +86,7 @@ package actor PolicyFollower: LoopActor, MetadataObserver {
                     log.warning("the node's policy is not registered yet: \(error.message)")
                 }
             }
-            if due != nil { await loop.sleep(nanoseconds: Self.retryInterval) }
+            if due != nil { await loop.sleep(for: Self.retryInterval) }
         }
     }
 

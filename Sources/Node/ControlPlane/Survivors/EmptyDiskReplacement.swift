@@ -10,7 +10,7 @@ import Raft
 
 /// `auto.replace.empty.disk`: a node that starts empty has its old directory given up.
 package struct EmptyDiskReplacement {
-    private static let pause = Int64.milliseconds(500)
+    private static let pause = Nanoseconds.milliseconds(500)
 
     let formation: ClusterFormation
     let startup: StartupProgress
@@ -41,7 +41,7 @@ package struct EmptyDiskReplacement {
                     startup.enter(.replacingDisk(text))
                     waiting.holds(because: reason) { Logger("cluster").warning(text) }
                 }
-                await loop.sleep(nanoseconds: Self.pause)
+                await loop.sleep(for: Self.pause)
             }
         }
     }

@@ -9,7 +9,7 @@ import Raft
 /// Collects the state of some partitions' replicas from the live nodes, and derives a plan for
 /// each.
 struct ReplicaSurvey: Sendable {
-    private static let timeout = Int64.seconds(1)
+    private static let timeout = Nanoseconds.seconds(1)
 
     let image: MetadataImage
     /// The nodes to ask: one that is unreachable only from here, or only from the metadata leader,

@@ -16,7 +16,7 @@ import RaftRuntime
 ///
 /// Each step needs current metadata: a node that starts replays elections that are long over.
 package actor SurvivorElector: LoopActor {
-    private static let interval = Int64.milliseconds(500)
+    private static let interval = Nanoseconds.milliseconds(500)
     private static let commandsPerWrite = 1_000
 
     package nonisolated let loop: EventLoop
@@ -70,7 +70,7 @@ package actor SurvivorElector: LoopActor {
             if metadata.image.featureLevel >= .level3, await metadata.isCurrent() {
                 await takeSteps()
             }
-            let timer = loop.schedule(after: Self.interval) { signal.fire() }
+            let timer = loop.schedule(in: Self.interval) { signal.fire() }
             await signal.wait()
             timer.cancel()
             let image = metadata.image

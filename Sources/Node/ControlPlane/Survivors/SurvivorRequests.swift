@@ -7,7 +7,7 @@ import Platform
 /// An operator's requests about partitions without a majority.
 package struct SurvivorRequests: Sendable {
     /// Together with the survey, shorter than the timeout of an admin request.
-    private static let electionTimeout = Int64.seconds(3)
+    private static let electionTimeout = Nanoseconds.seconds(3)
 
     let cluster: ClusterState
     let worker: Worker

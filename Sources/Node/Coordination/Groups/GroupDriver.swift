@@ -38,9 +38,11 @@ package struct GroupDriver: CoordinatorDriver {
         self.shareState = shareState
     }
 
-    package var retentionInterval: Int64 { .milliseconds(settings.options.retentionCheckInterval) }
+    package var retentionInterval: Nanoseconds {
+        settings.options.retentionCheckInterval.inNanoseconds
+    }
 
-    package var expiryAge: Int64 {
+    package var expiryAge: Milliseconds {
         published.read { $0.offsetsRetention } ?? settings.options.offsetsRetention
     }
 

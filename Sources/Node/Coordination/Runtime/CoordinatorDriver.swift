@@ -13,9 +13,9 @@ package protocol CoordinatorDriver: Sendable {
     static var topic: InternalTopic { get }
     var snapshots: SnapshotPolicy { get }
     /// Nanoseconds between two calls of ``CoordinatorShard/removeExpired(image:now:)``.
-    var retentionInterval: Int64 { get }
+    var retentionInterval: Nanoseconds { get }
     /// Milliseconds of disuse after which that call removes an entry.
-    var expiryAge: Int64 { get }
+    var expiryAge: Milliseconds { get }
 
     func makeShard(partition: Int32, clock: ClusterClock, generator: SeededGenerator) -> Shard
 

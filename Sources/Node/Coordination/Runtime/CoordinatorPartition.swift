@@ -21,9 +21,9 @@ final class CoordinatorPartition<Driver: CoordinatorDriver>: ReplicatedState, @u
     typealias Shard = Driver.Shard
 
     /// A deadline may fire this much late, so that many deadlines share one call.
-    private static var leastDelay: Int64 { .milliseconds(50) }
+    private static var leastDelay: Nanoseconds { .milliseconds(50) }
     /// The delay between the failure of a sequential write and its report.
-    private static var failureDelay: Int64 { .milliseconds(1) }
+    private static var failureDelay: Nanoseconds { .milliseconds(1) }
 
     let index: Int32
     let replicatedLog: ReplicatedLog
@@ -193,7 +193,7 @@ final class CoordinatorPartition<Driver: CoordinatorDriver>: ReplicatedState, @u
         // A refusal comes without suspending, and the shard may respond with its next write at once.
         // Without the delay that recurses, and no timer or message can end the refusals.
         if error != .none, write.kind == .sequential {
-            await loop.sleep(nanoseconds: Self.failureDelay)
+            await loop.sleep(for: Self.failureDelay)
         }
         guard writer === self.writer, let shard else { return }
         run { $0.appendFinished(write.id, error, now: $1) }
@@ -213,7 +213,7 @@ final class CoordinatorPartition<Driver: CoordinatorDriver>: ReplicatedState, @u
         let due = max(MonotonicTime(deadline.rawValue * 1_000_000), now + Self.leastDelay)
         if let deadlineTimer, MonotonicTime(deadlineTimer.deadline) <= due { return }
         deadlineTimer?.cancel()
-        deadlineTimer = loop.schedule(after: due - now) { [weak self] in
+        deadlineTimer = loop.schedule(in: due - now) { [weak self] in
             self?.deadlineTimer = nil
             self?.run { $0.expire(now: $1) }
         }

@@ -120,7 +120,7 @@ package actor CoordinatorRuntime<Driver: CoordinatorDriver>: LoopActor {
     }
 
     private func scheduleRetention() {
-        retentionTimer = loop.schedule(after: driver.retentionInterval) { [weak self] in
+        retentionTimer = loop.schedule(in: driver.retentionInterval) { [weak self] in
             self?.onLoop {
                 $0.scheduleRetention()
                 $0.removeExpired()

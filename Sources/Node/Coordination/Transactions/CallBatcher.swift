@@ -24,14 +24,14 @@ actor CallBatcher<Request: PartitionsRequest>: LoopActor {
 
     nonisolated let loop: EventLoop
     private let calls: @Sendable () -> (any NodeCalls)?
-    private let timeout: Int64
+    private let timeout: Nanoseconds
     private let failure: ErrorCode
     private var peers: [NodeID: Peer] = [:]
 
     /// A request gets `failure` if its call has no response within `timeout` nanoseconds.
     init(
         loop: EventLoop,
-        timeout: Int64,
+        timeout: Nanoseconds,
         failure: ErrorCode,
         calls: @escaping @Sendable () -> (any NodeCalls)?
     ) {

@@ -5,7 +5,7 @@ import Synchronization
 /// Tracks for how long the partitions of deleted topics have failed to accept markers.
 final class MarkerOutages: Sendable {
     /// How long such a partition may block transactions; an election takes much less.
-    private static let timeout = Int64.seconds(20)
+    private static let timeout = Nanoseconds.seconds(20)
 
     /// The times of the first and last consecutive failure.
     private let failures = Mutex<[TopicPartition: ClosedRange<MonotonicTime>]>([:])

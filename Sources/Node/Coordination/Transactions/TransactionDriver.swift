@@ -29,9 +29,11 @@ package struct TransactionDriver: CoordinatorDriver {
         self.markers = markers
     }
 
-    package var retentionInterval: Int64 { .milliseconds(settings.options.expirationCheckInterval) }
+    package var retentionInterval: Nanoseconds {
+        settings.options.expirationCheckInterval.inNanoseconds
+    }
 
-    package var expiryAge: Int64 { settings.options.idExpiration }
+    package var expiryAge: Milliseconds { settings.options.idExpiration }
 
     package var snapshots: SnapshotPolicy {
         SnapshotPolicy(leastRecords: settings.snapshotRecords, keptRecords: settings.keptRecords)

@@ -22,10 +22,10 @@ package protocol LocalTransactionCoordinator: AnyObject, Sendable {
 
 /// Asks a transaction's coordinator, on this node or another, whether partitions belong to it.
 package final class TransactionVerifier: TransactionVerifying, NodeCallHandler {
-    static let callTimeout = Int64.seconds(5)
+    static let callTimeout = Nanoseconds.seconds(5)
     /// How long an implicit add waits for the previous transaction to complete.
-    static let retryTimeout = Int64.milliseconds(100)
-    private static let backoffLimits = Int64.milliseconds(1)...Int64.milliseconds(20)
+    static let retryTimeout = Nanoseconds.milliseconds(100)
+    private static let backoffLimits = Nanoseconds.milliseconds(1)...Nanoseconds.milliseconds(20)
 
     /// Weak, because the coordinators own the shards, which own this.
     private struct Connection {
@@ -75,7 +75,7 @@ package final class TransactionVerifier: TransactionVerifying, NodeCallHandler {
                 loop.clock.monotonic < deadline
             else { return errors.map(Self.appendError) }
             CoverageMark.implicitAddRetried.hit()
-            await loop.sleep(nanoseconds: backoff)
+            await loop.sleep(for: backoff)
             backoff = min(2 * backoff, Self.backoffLimits.upperBound)
         }
     }

@@ -30,9 +30,9 @@ final class ConsumerInstance: @unchecked Sendable {
     }
 
     /// How long a revoked partition waits for the application's next request, which commits it.
-    private static let revocationGrace = Int64.seconds(10)
+    private static let revocationGrace = Nanoseconds.seconds(10)
     /// How long a new member asks often for its partitions.
-    private static let eagerTime = Int64.seconds(10)
+    private static let eagerTime = Nanoseconds.seconds(10)
 
     let group: String
     let owner: Principal
@@ -130,7 +130,11 @@ final class ConsumerInstance: @unchecked Sendable {
     // MARK: Records
 
     /// Returns records as the items of a JSON list.
-    func poll(within wait: Int64, maxBytes: Int64?, for call: ProxyCall) async throws -> String {
+    func poll(
+        within wait: Nanoseconds,
+        maxBytes: Int64?,
+        for call: ProxyCall
+    ) async throws -> String {
         if case .nothing = source {
             throw ProxyError(
                 .illegalState,
@@ -179,7 +183,7 @@ final class ConsumerInstance: @unchecked Sendable {
     }
 
     private func read(
-        within wait: Int64,
+        within wait: Nanoseconds,
         maxBytes: Int64?,
         for call: ProxyCall
     ) async throws -> String? {

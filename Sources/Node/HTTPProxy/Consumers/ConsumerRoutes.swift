@@ -25,7 +25,7 @@ final class ConsumerRoutes: @unchecked Sendable {
     private static let maxInstances = 4_096
     /// For the positions and the membership of an instance with a hundred partitions.
     private static let instanceBytes = 16 << 10
-    private static let idleTimeout = Int64.seconds(300)
+    private static let idleTimeout = Nanoseconds.seconds(300)
     private static let unknown = ProxyError(
         .noConsumer,
         "there is no such consumer instance; it ends after five idle minutes, or when its group's coordinator moves; create it again"
@@ -41,7 +41,7 @@ final class ConsumerRoutes: @unchecked Sendable {
         for instance in all { instance.end.cancel() }
         // A member that cannot leave in time is removed when its session ends.
         let done = Signal()
-        _ = loop.schedule(after: .seconds(1)) { done.fire() }
+        _ = loop.schedule(in: .seconds(1)) { done.fire() }
         Task(executorPreference: loop) {
             _ = await loop.mapInTasks(all) { await $0.leave() }
             done.fire()
@@ -126,7 +126,7 @@ final class ConsumerRoutes: @unchecked Sendable {
     private static func maintain(_ instance: ConsumerInstance, on node: ProxyNode) async {
         let loop = node.cluster.loop
         while true {
-            await loop.sleep(nanoseconds: .seconds(1))
+            await loop.sleep(for: .seconds(1))
             guard await instance.turn.enter(unless: instance.end) else { return }
             defer { instance.turn.leave() }
             guard !instance.end.isCancelled else { return }

@@ -27,7 +27,7 @@ struct ConsumerSettings: Sendable {
     let reset: Reset
     let commitsAutomatically: Bool
     /// The wait of a request for records that names none.
-    let waitMilliseconds: Int64
+    let waitMilliseconds: Milliseconds
 
     init(_ body: RequestJSON) throws {
         do throws(ProxyError) {
@@ -46,9 +46,8 @@ struct ConsumerSettings: Sendable {
             for member in Self.ignoredMembers {
                 _ = try body[member]?.integer(in: -1...Int64(Int32.max))
             }
-            waitMilliseconds =
-                try (body["consumer.request.timeout.ms"] ?? body["requestWaitMs"])?.integer()
-                ?? 1_000
+            let wait = body["consumer.request.timeout.ms"] ?? body["requestWaitMs"]
+            waitMilliseconds = Milliseconds(try wait?.integer() ?? 1_000)
         } catch {
             throw ProxyError(.badConsumerSetting, error.message)
         }

@@ -90,7 +90,7 @@ struct InstanceRoutes {
         }
         // Confluent's proxy takes -1 for its defaults.
         let wait =
-            try call.integer("timeout", from: -1).flatMap { $0 < 0 ? nil : $0 }
+            try call.integer("timeout", from: -1).flatMap { $0 < 0 ? nil : Milliseconds($0) }
             ?? instance.settings.waitMilliseconds
         let maxBytes = try call.integer("max_bytes", from: -1).flatMap { $0 <= 0 ? nil : $0 }
         let records = try await instance.poll(

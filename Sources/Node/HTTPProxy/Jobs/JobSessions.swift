@@ -84,7 +84,7 @@ final class JobSessions: @unchecked Sendable {
     )
     private static let fetchBytes: Int32 = 1 << 20
     private static let responseBytes = 4 * ProxyLimits.responseBytes
-    private static let startTimeout = Int64.seconds(10)
+    private static let startTimeout = Nanoseconds.seconds(10)
 
     private var sessions: [KafkaUUID: Session] = [:]
 
@@ -106,7 +106,7 @@ final class JobSessions: @unchecked Sendable {
         guard let last = session.locks.values.max() else { return close(session.member) }
         session.timer?.cancel()
         // The margin lets the locks expire first, since only that makes their jobs back off.
-        session.timer = loop.schedule(after: max(0, last - loop.clock.monotonic) + .seconds(2)) {
+        session.timer = loop.schedule(in: max(0, last - loop.clock.monotonic) + .seconds(2)) {
             [weak self, member = session.member] in
             self?.close(member)
         }
@@ -249,7 +249,9 @@ final class JobSessions: @unchecked Sendable {
             topicID: session.topicID,
             partitions: partitions.map(\.partition)
         )
-        (fetch.maxBytes, fetch.maxWaitMs) = (fetchBytes, Int32(request.wait / .milliseconds(1)))
+        (fetch.maxBytes, fetch.maxWaitMs) = (
+            fetchBytes, Int32(request.wait.inMilliseconds.rawValue)
+        )
         // Mode 1 acquires no more than that, also within a batch.
         (fetch.maxRecords, fetch.batchSize, fetch.shareAcquireMode) = (
             Int32(request.maxRecords), Int32(request.maxRecords), 1

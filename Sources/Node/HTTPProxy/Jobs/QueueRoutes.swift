@@ -22,7 +22,7 @@ final class QueueRoutes: @unchecked Sendable {
     }
 
     /// Longer than a leader waits for a commit, or for a group to start.
-    private static let leaderTimeout = Int64.seconds(20)
+    private static let leaderTimeout = Nanoseconds.seconds(20)
     private static let maxReceipts = 2_000
     private static let noJobs = AdminResponse(
         status: 200,
@@ -57,7 +57,7 @@ final class QueueRoutes: @unchecked Sendable {
         let (queue, over) = (waiting[key] ?? Turns(1), Cancellation())
         call.loop.preconditionInEventLoop()
         waiting[key] = queue
-        let timer = call.loop.schedule(after: deadline - call.now) { over.cancel() }
+        let timer = call.loop.schedule(in: deadline - call.now) { over.cancel() }
         call.departure.onCancel { over.cancel() }
         defer { timer.cancel() }
         guard await queue.enter(unless: over) else { return response }

@@ -55,7 +55,7 @@ struct JobRequest: Sendable {
     let topic: String
     let format: RecordFormat
     let maxRecords: Int64
-    var wait: Int64
+    var wait: Nanoseconds
 
     init(_ body: RequestJSON) throws {
         try body.allow(["topic", "format", "max_records", "timeout"])
@@ -65,14 +65,14 @@ struct JobRequest: Sendable {
             try body["max_records"]?.integer(in: 1...Int64(Int32.max)) ?? 1,
             Int64(Self.maxJobs)
         )
-        wait = ProxyCall.wait(try body["timeout"]?.integer() ?? 0)
+        wait = ProxyCall.wait(Milliseconds(try body["timeout"]?.integer() ?? 0))
     }
 
     var json: JSONValue {
         .object([
             "topic": .string(topic), "format": .string(format.rawValue),
             "max_records": .integer(maxRecords),
-            "timeout": .integer(wait / .milliseconds(1)),
+            "timeout": .integer(wait.inMilliseconds.rawValue),
         ])
     }
 }

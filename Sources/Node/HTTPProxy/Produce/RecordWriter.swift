@@ -62,7 +62,7 @@ final class RecordWriter {
     /// Near the default of `max.message.bytes`, since a request waits for one batch after the other.
     private static let batchBytes = 896 << 10
     /// After this, a request sends no further batch.
-    private static let timeout = Int64.seconds(30)
+    private static let timeout = Nanoseconds.seconds(30)
 
     private let idleCount = IdleCount()
     private var producers = IdleCache<Key, Producers>(limit: 4_096, lifetime: .seconds(300))

@@ -37,7 +37,7 @@ struct PartitionReader {
 
     static let defaultBytes = 1 << 20
     /// How long a read goes on beyond its wait, through markers and aborted records.
-    private static let longestSkip = Int64.seconds(20)
+    private static let longestSkip = Nanoseconds.seconds(20)
 
     let call: ProxyCall
     let renderer: RecordRenderer
@@ -58,11 +58,11 @@ struct PartitionReader {
 
     /// Returns once there are records or a position is out of range, or after `wait`.
     mutating func read(
-        within wait: Int64,
+        within wait: Nanoseconds,
         in frame: inout some RecordRenderer.Frame
     ) async throws -> Outcome {
         let deadline = call.now + wait
-        var maxWait: Int64 = 0
+        var maxWait: Nanoseconds = 0
         var hasFailed = false
         while true {
             let (before, began) = (positions, call.now)
@@ -117,7 +117,7 @@ struct PartitionReader {
     }
 
     /// The responses of all leaders without a wait, and otherwise the first.
-    private func fetch(waiting maxWait: Int64) async -> [Fetched] {
+    private func fetch(waiting maxWait: Nanoseconds) async -> [Fetched] {
         let byLeader = Dictionary(grouping: call.node.rotated(positions.keys.sorted())) {
             call.leader(of: $0).flatMap { call.node.cluster.isLive($0) ? $0 : nil }
         }
@@ -160,7 +160,7 @@ struct PartitionReader {
         unless cancellation: Cancellation
     ) async -> Fetched {
         do throws(ClientError) {
-            let timeout = Int64.milliseconds(Int64(request.maxWaitMs)) + .seconds(10)
+            let timeout = Nanoseconds.milliseconds(Int64(request.maxWaitMs)) + .seconds(10)
             // Later versions name topics by id.
             let response = try await call.client(for: .fetch).call(
                 request,
@@ -182,13 +182,17 @@ struct PartitionReader {
         }
     }
 
-    private func request(_ partitions: [TopicPartition], bytes: Int, wait: Int64) -> FetchRequest {
+    private func request(
+        _ partitions: [TopicPartition],
+        bytes: Int,
+        wait: Nanoseconds
+    ) -> FetchRequest {
         var request = FetchRequest(
             partitions.map { ($0, positions[$0] ?? 0) },
             partitionBytes: Int32(bytes)
         )
         (request.minBytes, request.maxBytes, request.isolationLevel) = (1, Int32(bytes), 1)
-        request.maxWaitMs = Int32((wait + .milliseconds(1) - 1) / .milliseconds(1))
+        request.maxWaitMs = Int32(wait.millisecondsRoundedUp.rawValue)
         return request
     }
 }

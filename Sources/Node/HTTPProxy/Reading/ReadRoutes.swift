@@ -9,7 +9,7 @@ import Security
 struct ReadRoutes {
     private struct ListFrame: RecordRenderer.Frame {}
 
-    private static let eventsWait: Int64 = 25_000
+    private static let eventsWait: Milliseconds = 25_000
 
     let call: ProxyCall
 
@@ -36,7 +36,7 @@ struct ReadRoutes {
         )
         var frame = ListFrame()
         let outcome = try await reader.read(
-            within: ProxyCall.wait(call.integer("timeout") ?? 1_000),
+            within: ProxyCall.wait(call.integer("timeout").map(Milliseconds.init(_:)) ?? 1_000),
             in: &frame
         )
         if reader.renderer.count == 0 {
@@ -68,7 +68,9 @@ struct ReadRoutes {
     private func nextEvents() async throws -> AdminResponse {
         let topic = try await call.topic(call.path.topic, for: .read)
         let (format, maxBytes) = (try format(), try call.integer("max_bytes", from: 1))
-        var wait = ProxyCall.wait(try call.integer("timeout") ?? Self.eventsWait)
+        var wait = ProxyCall.wait(
+            try call.integer("timeout").map(Milliseconds.init(_:)) ?? Self.eventsWait
+        )
         let header = call.request.lastEventID.flatMap { $0.isEmpty ? nil : $0 }
         let from = header ?? call.argument("from") ?? "latest"
         var cursor = try EventCursor(topic)

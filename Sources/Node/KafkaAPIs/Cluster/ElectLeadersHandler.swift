@@ -15,7 +15,7 @@ struct ElectLeadersHandler: RequestHandler {
     static let versions: ClosedRange<Int16> = 0...2
     private static let concurrentTransfers = 32
     /// How long a response waits for a new leader to show in this node's metadata.
-    private static let reportTimeout = Int64.seconds(2)
+    private static let reportTimeout = Nanoseconds.seconds(2)
 
     private typealias Outcome = MetadataResult.Outcome
 

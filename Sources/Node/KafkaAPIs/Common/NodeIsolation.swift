@@ -13,11 +13,11 @@ import Synchronization
 /// asking. That helps only if the majority runs elsewhere. Otherwise it closes the client's last
 /// connection, and librdkafka then drops all its brokers, which can deadlock it.
 final class NodeIsolation: Sendable {
-    private static let timeout = Int64.seconds(1)
+    private static let timeout = Nanoseconds.seconds(1)
     /// Finite, because a firewall can refuse connections to a node that runs.
-    private static let timeoutWithoutMajority = Int64.seconds(60)
-    private static let probeInterval = Int64.milliseconds(250)
-    private static let longestStall = Int64.seconds(5)
+    private static let timeoutWithoutMajority = Nanoseconds.seconds(60)
+    private static let probeInterval = Nanoseconds.milliseconds(250)
+    private static let longestStall = Nanoseconds.seconds(5)
 
     private struct Probes {
         var running: Set<NodeID> = []
@@ -89,7 +89,7 @@ final class NodeIsolation: Sendable {
             if refuses, await Self.connect(to: kafka, on: loop) == .accepted {
                 probes.withLock { $0.refusals[node] = nil }
             }
-            await loop.sleep(nanoseconds: Self.probeInterval)
+            await loop.sleep(for: Self.probeInterval)
             probes.withLock { _ = $0.running.remove(node) }
         }
     }

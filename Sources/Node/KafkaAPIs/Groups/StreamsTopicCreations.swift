@@ -20,7 +20,7 @@ final class StreamsTopicCreations: Sendable {
     /// Groups with a running or a recently failed attempt; others wait for their turn.
     private static let maxGroups = 1_000
     /// Longer than the default heartbeat interval, so that members see the failure.
-    private static let retryDelay = Int64.seconds(10)
+    private static let retryDelay = Nanoseconds.seconds(10)
 
     private let creator: TopicCreator
     private let quotas: ClientQuotas

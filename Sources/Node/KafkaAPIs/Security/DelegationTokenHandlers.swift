@@ -32,7 +32,7 @@ struct CreateDelegationTokenHandler: RequestHandler {
             let (token, secret) = try await service.create(
                 for: user(response.principalType, response.principalName),
                 renewers: request.renewers.map { user($0.principalType, $0.principalName) },
-                maxLifetime: request.maxLifetimeMs,
+                maxLifetime: Milliseconds(request.maxLifetimeMs),
                 context
             )
             (response.tokenId, response.hmac) = (token.id.description, secret)
@@ -63,7 +63,7 @@ struct RenewDelegationTokenHandler: RequestHandler {
         do {
             response.expiryTimestampMs = try await service.renew(
                 request.hmac,
-                by: request.renewPeriodMs,
+                by: Milliseconds(request.renewPeriodMs),
                 context
             ).rawValue
         } catch {
@@ -87,7 +87,7 @@ struct ExpireDelegationTokenHandler: RequestHandler {
         do {
             response.expiryTimestampMs = try await service.expire(
                 request.hmac,
-                after: request.expiryTimePeriodMs,
+                after: Milliseconds(request.expiryTimePeriodMs),
                 context
             ).rawValue
         } catch {

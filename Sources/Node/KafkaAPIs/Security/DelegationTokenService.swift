@@ -29,7 +29,7 @@ struct DelegationTokenService {
     func create(
         for owner: Principal?,
         renewers: [Principal?],
-        maxLifetime: Int64,
+        maxLifetime: Milliseconds,
         _ context: RequestContext
     ) async throws(MetadataError) -> Issued {
         try admit(context)
@@ -86,7 +86,7 @@ struct DelegationTokenService {
     /// Returns the new expiry.
     func renew(
         _ secret: ByteSlice,
-        by period: Int64,
+        by period: Milliseconds,
         _ context: RequestContext
     ) async throws(MetadataError) -> ClusterTime {
         let token = try await find(secret, context)
@@ -108,7 +108,7 @@ struct DelegationTokenService {
     /// Returns the new expiry, which is never a later one; a negative period removes the token.
     func expire(
         _ secret: ByteSlice,
-        after period: Int64,
+        after period: Milliseconds,
         _ context: RequestContext
     ) async throws(MetadataError) -> ClusterTime {
         let token = try await find(secret, context)
@@ -221,12 +221,12 @@ struct DelegationTokenService {
 
     /// A period that is not positive stands for the limit.
     private static func time(
-        after period: Int64,
-        atMost limit: Int64,
+        after period: Milliseconds,
+        atMost limit: Milliseconds,
         from now: ClusterTime
     ) -> ClusterTime {
         let (sum, overflows) = now.rawValue.addingReportingOverflow(
-            period > 0 ? min(period, limit) : limit
+            (period > 0 ? min(period, limit) : limit).rawValue
         )
         return overflows ? .max : ClusterTime(sum)
     }

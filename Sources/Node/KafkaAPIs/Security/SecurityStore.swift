@@ -59,7 +59,7 @@ struct SecurityStore {
                 guard clock.monotonic < deadline else {
                     throw .init(.requestTimedOut, error.message)
                 }
-                await metadata.loop.sleep(nanoseconds: MetadataService.pause)
+                await metadata.loop.sleep(for: MetadataService.pause)
             }
         }
     }

@@ -11,10 +11,10 @@ struct ShareAcquisition {
     typealias Results = [(index: Int, result: Result<Delivery, ShareError>)]
 
     /// How long a fetch that does not wait for records still waits for their read.
-    private static let readTimeout = Int64.milliseconds(100)
+    private static let readTimeout = Nanoseconds.milliseconds(100)
     /// After this a waiting fetch checks again whether the node needs its memory.
-    private static let longestWait = Int64.seconds(1)
-    private static let memoryInterval = Int64.milliseconds(10)
+    private static let longestWait = Nanoseconds.seconds(1)
+    private static let memoryInterval = Nanoseconds.milliseconds(10)
 
     private let request: ShareFetchRequest
     private let member: ShareMember

@@ -40,7 +40,7 @@ struct ShareRequests: Sendable {
     }
 
     func lockTimeoutMs(of group: String) -> Int32 {
-        Int32(clamping: service.configurations[group].lockDurationMs)
+        Int32(clamping: service.configurations[group].lockDurationMs.rawValue)
     }
 
     /// The Raft group of a partition that the client may read.

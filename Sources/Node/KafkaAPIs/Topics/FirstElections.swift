@@ -8,7 +8,7 @@ import Synchronization
 /// A node that is named as leader earlier refuses produces, and with acks=0 they are not resent. A
 /// client that is given no leader may not ask again for a second.
 final class FirstElections: Sendable {
-    private static let timeout = Int64.seconds(2)
+    private static let timeout = Nanoseconds.seconds(2)
 
     private let published: PublishedImage
     /// Groups up to this one have timed out once: a group that cannot elect must not delay every

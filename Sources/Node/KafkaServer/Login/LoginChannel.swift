@@ -48,7 +48,7 @@ final class LoginChannel {
     private static let uncountedBytes = 2 << 10
     /// Tagged fields are the only lists in the requests of a login.
     private static let maxElements = 16
-    private static let closeDelay = Int64.seconds(2)
+    private static let closeDelay = Nanoseconds.seconds(2)
 
     let socket: Socket
     private let frames: FrameReader
@@ -98,7 +98,7 @@ final class LoginChannel {
     ///
     /// kafka-python discards a response that it reads together with the end of the connection.
     func waitForClient(on loop: EventLoop) async {
-        let timer = loop.schedule(after: Self.closeDelay) { [socket] in socket.close() }
+        let timer = loop.schedule(in: Self.closeDelay) { [socket] in socket.close() }
         _ = try? await read(1)
         timer.cancel()
     }

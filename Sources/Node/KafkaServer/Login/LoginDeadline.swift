@@ -4,10 +4,14 @@ import Platform
 final class LoginDeadline {
     private let loop: EventLoop
     private let expire: @Sendable () -> Void
-    private var remaining: Int64
+    private var remaining: Nanoseconds
     private var running: (timer: LoopTimer, since: MonotonicTime)?
 
-    init(after nanoseconds: Int64, on loop: EventLoop, _ expire: @escaping @Sendable () -> Void) {
+    init(
+        after nanoseconds: Nanoseconds,
+        on loop: EventLoop,
+        _ expire: @escaping @Sendable () -> Void
+    ) {
         self.loop = loop
         self.expire = expire
         remaining = nanoseconds
@@ -27,6 +31,6 @@ final class LoginDeadline {
     }
 
     private func start() {
-        running = (loop.schedule(after: max(1, remaining), expire), loop.clock.monotonic)
+        running = (loop.schedule(in: max(1, remaining), expire), loop.clock.monotonic)
     }
 }

@@ -33,7 +33,7 @@ struct SaslLogin {
     private static let maxApiVersionsRequests = 4
     /// Ten years; a token's expiry may be any number, and clients convert the session lifetime to
     /// nanoseconds.
-    private static let maxSessionMilliseconds: Int64 = 10 * 365 * 86_400_000
+    private static let maxSessionMilliseconds: Milliseconds = 10 * 365 * 86_400_000
 
     let channel: LoginChannel
     let deadline: LoginDeadline
@@ -179,7 +179,7 @@ struct SaslLogin {
                 let lifetime = sessionMilliseconds(
                     credentialExpiresAt: expiresAt.map(WallTime.init(_:))
                 )
-                let end = lifetime.map { client.loop.clock.monotonic + .milliseconds($0) }
+                let end = lifetime.map { client.loop.clock.monotonic + $0.inNanoseconds }
                 // A client of GSSAPI would take a last bare frame for its first response.
                 if !tokens.isBare || mechanism != .gssapi {
                     try await tokens.write(message, sessionMilliseconds: lifetime ?? 0, to: request)
@@ -228,10 +228,10 @@ struct SaslLogin {
 
     /// The session's lifetime, or `nil` if it is unlimited; never 0, which clients read as
     /// unlimited.
-    private func sessionMilliseconds(credentialExpiresAt: WallTime?) -> Int64? {
+    private func sessionMilliseconds(credentialExpiresAt: WallTime?) -> Milliseconds? {
         let now = client.loop.clock.wall
         let ofCredential = credentialExpiresAt.map { max($0, now) - max(now, 0) }
-        let ofListener = Int64(settings.maxSessionMilliseconds)
+        let ofListener = settings.maxSessionMilliseconds
         let limits = [ofCredential, ofListener > 0 ? ofListener : nil].compactMap { $0 }
         return limits.min().map { min(max($0, 1), Self.maxSessionMilliseconds) }
     }
@@ -256,7 +256,7 @@ struct SaslLogin {
             reason: failure.reason
         )
         await client.loop.sleep(
-            nanoseconds: .milliseconds(Int64(settings.failureDelayMilliseconds))
+            for: settings.failureDelayMilliseconds.inNanoseconds
         )
     }
 }

@@ -55,7 +55,7 @@ final class SaslSession {
     }
 
     /// As in Kafka; a handshake that comes sooner gets ILLEGAL_SASL_STATE.
-    private static let minRenewalInterval = Int64.seconds(1)
+    private static let minRenewalInterval = Nanoseconds.seconds(1)
 
     private let socket: Socket
     private let frames: FrameReader
@@ -192,9 +192,9 @@ final class SaslSession {
     }
 
     private func startDeadline() -> LoginDeadline {
-        let milliseconds = Int64(client.listener.sasl.timeoutMilliseconds)
+        let milliseconds = client.listener.sasl.timeoutMilliseconds
         let timeouts = authenticator.metrics.timeouts
-        return LoginDeadline(after: .milliseconds(milliseconds), on: client.loop) {
+        return LoginDeadline(after: milliseconds.inNanoseconds, on: client.loop) {
             [client, socket] in
             timeouts.increment()
             client.reportBadInput("the client did not authenticate within \(milliseconds) ms")

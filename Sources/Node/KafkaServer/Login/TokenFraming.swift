@@ -1,6 +1,7 @@
 import Bytes
 import KafkaMessages
 import KafkaProtocol
+import Platform
 
 /// Carries a mechanism's messages: bare after SaslHandshake 0, else in SaslAuthenticate.
 struct TokenFraming {
@@ -26,13 +27,13 @@ struct TokenFraming {
 
     func write(
         _ token: [UInt8],
-        sessionMilliseconds: Int64 = 0,
+        sessionMilliseconds: Milliseconds = 0,
         to request: RequestHeader?
     ) async throws(LoginError) {
         guard let request else { return try await channel.writeBareToken(token) }
         var response = SaslAuthenticateResponse()
         response.authBytes = ByteSlice(token)
-        response.sessionLifetimeMs = sessionMilliseconds
+        response.sessionLifetimeMs = sessionMilliseconds.rawValue
         try await channel.write(response, to: request)
     }
 

@@ -176,9 +176,9 @@ package final class ClientConnection: RequestOrigin {
     }
 
     /// Returns once `signal` has fired, the time is over or the connection has ended.
-    package func wait(for signal: Signal, atMost nanoseconds: Int64) async {
+    package func wait(for signal: Signal, atMost nanoseconds: Nanoseconds) async {
         let watch = onEnd { signal.fire() }
-        let timer = loop.schedule(after: nanoseconds) { signal.fire() }
+        let timer = loop.schedule(in: nanoseconds) { signal.fire() }
         await signal.wait()
         timer.cancel()
         forget(watch)

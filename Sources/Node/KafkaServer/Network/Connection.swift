@@ -119,7 +119,7 @@ actor Connection: LoopActor, ResponseOwner {
                 burst.requests += 1
                 // Yield, so that a fast client cannot starve the loop's other connections and
                 // timers.
-                if burst.requests >= Self.requestsPerTurn { await loop.sleep(nanoseconds: 0) }
+                if burst.requests >= Self.requestsPerTurn { await loop.sleep(for: 0) }
             }
         } catch {
             // If the broker closed the socket, it has already logged the reason.
@@ -153,8 +153,8 @@ actor Connection: LoopActor, ResponseOwner {
             lastRequest: (slots.last ?? spareResponse)?.origin,
             requestsInProgress: slots.count - firstSlot,
             openedMilliseconds: openedMilliseconds,
-            ageMilliseconds: (now - traffic.opened) / 1_000_000,
-            idleMilliseconds: (now - client.lastActiveTime) / 1_000_000,
+            ageMilliseconds: (now - traffic.opened).inMilliseconds,
+            idleMilliseconds: (now - client.lastActiveTime).inMilliseconds,
             total: traffic.total,
             rates: traffic.rates(at: now)
         )
@@ -383,7 +383,7 @@ actor Connection: LoopActor, ResponseOwner {
     }
 
     private func scheduleStallCheck() {
-        stallTimer = loop.schedule(after: .seconds(1)) { [weak self] in
+        stallTimer = loop.schedule(in: .seconds(1)) { [weak self] in
             self?.onLoop { $0.checkForStall() }
         }
     }
@@ -453,7 +453,7 @@ actor Connection: LoopActor, ResponseOwner {
                 for (index, chunk) in output.take().enumerated() {
                     // A fast reader never fills its socket, and would keep the loop from its other
                     // connections for the whole response. A timer fires after the loop has polled.
-                    if index > 0 { await loop.sleep(nanoseconds: 0) }
+                    if index > 0 { await loop.sleep(for: 0) }
                     try await socket.write(chunk)
                     router.traffic.sent.increment(by: chunk.count)
                     traffic.countSent(bytes: chunk.count)

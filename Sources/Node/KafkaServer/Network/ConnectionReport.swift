@@ -17,9 +17,9 @@ package struct ConnectionReport: Sendable {
     package let requestsInProgress: Int
     /// When the connection was opened.
     package let openedMilliseconds: WallTime
-    package let ageMilliseconds: Int64
+    package let ageMilliseconds: Milliseconds
     /// The time since the last request arrived.
-    package let idleMilliseconds: Int64
+    package let idleMilliseconds: Milliseconds
     package let total: ConnectionTraffic.Counts
     package let rates: ConnectionTraffic.Rates
 }

@@ -21,7 +21,7 @@ package struct ConnectionTraffic: Sendable {
         package init() {}
     }
 
-    private static let windowNanoseconds: Int64 = 30_000_000_000
+    private static let windowNanoseconds = Nanoseconds.seconds(30)
 
     package private(set) var total = Counts()
     let opened: MonotonicTime
@@ -45,7 +45,7 @@ package struct ConnectionTraffic: Sendable {
         current.advance(to: now)
         let start = max(opened, current.windowStart - Self.windowNanoseconds)
         // Use at least a second, or a new connection's first request would look like a high load.
-        let seconds = max(1, Double(now - start) / 1e9)
+        let seconds = max(1, (now - start).fractionalSeconds)
         let before = current.totalAtPreviousWindow
         var rates = Rates()
         rates.requests = Double(total.requests &- before.requests) / seconds
@@ -56,7 +56,7 @@ package struct ConnectionTraffic: Sendable {
 
     private mutating func advance(to now: MonotonicTime) {
         guard now - windowStart >= Self.windowNanoseconds else { return }
-        let windows = (now - windowStart) / Self.windowNanoseconds
+        let windows = (now - windowStart).divided(by: Self.windowNanoseconds)
         totalAtPreviousWindow = windows == 1 ? totalAtWindow : total
         totalAtWindow = total
         windowStart += windows * Self.windowNanoseconds

@@ -133,7 +133,7 @@ final class FrameReader {
 
 /// Closes the connection of a request that arrives too slowly while others wait for memory.
 private final class SlowRequestTimer {
-    private static let nanoseconds = Int64.seconds(2)
+    private static let nanoseconds = Nanoseconds.seconds(2)
 
     private let arrival: ArrivalPool.Arrival
     private let pool: ArrivalPool
@@ -155,7 +155,7 @@ private final class SlowRequestTimer {
     }
 
     private func arm() {
-        timer = loop.schedule(after: Self.nanoseconds) { [weak self] in self?.look() }
+        timer = loop.schedule(in: Self.nanoseconds) { [weak self] in self?.look() }
     }
 
     private func look() {

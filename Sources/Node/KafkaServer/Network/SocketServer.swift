@@ -7,7 +7,7 @@ import ServerDefaults
 package actor SocketServer: LoopActor {
     package nonisolated let loop: EventLoop
 
-    private static let sweepNanoseconds = Int64.seconds(10)
+    private static let sweepNanoseconds = Nanoseconds.seconds(10)
     private static let reportsPerTurn = 256
 
     private nonisolated let loops: [EventLoop]
@@ -85,7 +85,7 @@ package actor SocketServer: LoopActor {
                     reports.append(await connection.report(number: number))
                     // Requests on this loop must not wait for a long list.
                     if reports.count.isMultiple(of: Self.reportsPerTurn) {
-                        await loop.sleep(nanoseconds: 0)
+                        await loop.sleep(for: 0)
                     }
                 }
                 return reports
@@ -183,13 +183,13 @@ package actor SocketServer: LoopActor {
     /// Closes connections that have been idle for too long.
     private func sweepIdle() {
         guard settings.options.maxIdleMilliseconds >= 0 else { return }
-        _ = loop.schedule(after: Self.sweepNanoseconds) { [weak self] in
+        _ = loop.schedule(in: Self.sweepNanoseconds) { [weak self] in
             self?.onLoop { $0.closeIdle() }
         }
     }
 
     private func closeIdle() {
-        let moment = loop.clock.monotonic - .milliseconds(settings.options.maxIdleMilliseconds)
+        let moment = loop.clock.monotonic - settings.options.maxIdleMilliseconds.inNanoseconds
         let idle = connections.filter { $0.value.client.isIdle(since: moment) }
         for (_, entry) in idle.sorted(by: { $0.key < $1.key }) {
             let connection = entry.connection

@@ -75,7 +75,7 @@ package final class ClientQuotas: Sendable {
         return delay == 0
     }
 
-    func recordThrottle(_ nanoseconds: Int64, by key: QuotaKey) {
+    func recordThrottle(_ nanoseconds: Nanoseconds, by key: QuotaKey) {
         throttleTimes[key]?.record(nanoseconds)
     }
 }
@@ -116,7 +116,7 @@ struct QuotaDebt {
     var position: TokenBucket.Position
 
     /// The nanoseconds until it is paid.
-    func delay(now: MonotonicTime) -> Int64 {
+    func delay(now: MonotonicTime) -> Nanoseconds {
         meter.account.with(bucket, rate: meter.rate, now: now) { $0.delay(until: position) }
     }
 

@@ -14,11 +14,11 @@ final class ConnectionThrottle {
     /// The longest that a first request waits to enter the queue, and then in the queue.
     ///
     /// Twice this is below the 30 seconds after which clients time a request out.
-    static let firstRequestTimeout = Int64.seconds(10)
+    static let firstRequestTimeout = Nanoseconds.seconds(10)
     /// How soon a waiting connection notices a changed quota.
-    private static let checkInterval = Int64.seconds(1)
+    private static let checkInterval = Nanoseconds.seconds(1)
     /// A shorter wait is not worth a timer; the token bucket makes up for the difference.
-    private static let shortestWait = Int64.milliseconds(1)
+    private static let shortestWait = Nanoseconds.milliseconds(1)
     /// A waiting request above this size fails after `checksWithoutMemory` consecutive checks find
     /// memory exhausted.
     private static let smallRequestBytes = 1 << 10
@@ -151,7 +151,7 @@ final class ConnectionThrottle {
             longest.nanoseconds > 0
         else { return 0 }
         quotas.recordThrottle(longest.nanoseconds, by: longest.key)
-        return Int32(clamping: (longest.nanoseconds + 999_999) / 1_000_000)
+        return Int32(clamping: longest.nanoseconds.millisecondsRoundedUp.rawValue)
     }
 
     /// Waits until the debts are paid, or `isOpen` is false, with a request of `bytes` in memory.
@@ -165,7 +165,7 @@ final class ConnectionThrottle {
     private func wait(
         holding bytes: Int,
         while isOpen: () -> Bool,
-        remaining: () -> Int64
+        remaining: () -> Nanoseconds
     ) async throws(Failure) {
         var nanoseconds = remaining()
         guard nanoseconds > 0 else { return }

@@ -9,9 +9,9 @@ import Security
 /// A change of any size is allowed while its client is not in debt.
 package struct MutationQuota {
     /// Below the 30 seconds after which clients time a request out.
-    private static let maxWait = Int64.seconds(25)
+    private static let maxWait = Nanoseconds.seconds(25)
     /// How soon a waiting request notices a changed quota.
-    private static let checkInterval = Int64.seconds(1)
+    private static let checkInterval = Nanoseconds.seconds(1)
 
     /// How a debt affects the request's next change.
     private enum Mode {
@@ -66,7 +66,7 @@ package struct MutationQuota {
         let now = now
         guard throttledUntil > now else { return 0 }
         quotas.recordThrottle(throttledUntil - now, by: .controllerMutationRate)
-        return Int32(clamping: (throttledUntil - now + 999_999) / 1_000_000)
+        return Int32(clamping: (throttledUntil - now).millisecondsRoundedUp.rawValue)
     }
 
     /// `nil` if the client has no such quota.
@@ -77,7 +77,8 @@ package struct MutationQuota {
             let meter = quotas.meter(.controllerMutationRate, user: user, clientID: clientID)
         {
             let ignoresDebt = if case .passes = mode { true } else { false }
-            let delay = meter.account.with(.all, rate: meter.rate, now: now) { bucket -> Int64 in
+            let delay = meter.account.with(.all, rate: meter.rate, now: now) {
+                bucket -> Nanoseconds in
                 let delay = ignoresDebt ? 0 : bucket.delay(until: bucket.end)
                 if delay == 0 { bucket.charge(amount) }
                 return delay

@@ -9,7 +9,7 @@ import Platform
 /// there only the base cost counts.
 package final class RequestUsage {
     /// The fixed cost of work that is not timed: system calls, and work on other threads.
-    static let baseNanoseconds = Int64.microseconds(20)
+    static let baseNanoseconds = Nanoseconds.microseconds(20)
 
     struct Entry {
         let meter: QuotaMeter
@@ -36,8 +36,8 @@ package final class RequestUsage {
     }
 
     /// The part of `nanoseconds` that is to be charged.
-    func takeTime(_ nanoseconds: Int64) -> Double {
-        let amount = min(Double(nanoseconds), chargeableTime)
+    func takeTime(_ nanoseconds: Nanoseconds) -> Double {
+        let amount = min(Double(nanoseconds.rawValue), chargeableTime)
         chargeableTime -= amount
         return amount
     }

@@ -28,7 +28,7 @@ struct TokenBucket {
     /// Pays off debt for the time since the last call, at the higher rate, since the time of a rate
     /// change is unknown.
     mutating func advance(to now: MonotonicTime, rate newRate: Double) {
-        let seconds = Double(max(0, now - updated)) / 1e9
+        let seconds = max(0, now - updated).fractionalSeconds
         paid = min(end + newRate * creditSeconds, paid + max(rate, newRate) * seconds)
         rate = newRate
         updated = max(updated, now)
@@ -37,8 +37,9 @@ struct TokenBucket {
     mutating func charge(_ amount: Double) { end += amount }
 
     /// The nanoseconds until everything up to `position` is paid.
-    func delay(until position: Position) -> Int64 {
+    func delay(until position: Position) -> Nanoseconds {
         guard position > paid else { return 0 }
-        return Int64(min(((position - paid) / rate * 1e9).rounded(.up), Self.maxDelayNanoseconds))
+        let nanoseconds = ((position - paid) / rate * 1e9).rounded(.up)
+        return Nanoseconds(Int64(min(nanoseconds, Self.maxDelayNanoseconds)))
     }
 }

@@ -62,7 +62,7 @@ package final class InternalSession {
     deinit { client.end() }
 
     /// Returns `nil`, with nothing done, if a quota still holds the request back after `quotaTimeout`.
-    package func serve(_ frame: ByteSlice, quotaTimeout: Int64) async -> RequestOutcome? {
+    package func serve(_ frame: ByteSlice, quotaTimeout: Nanoseconds) async -> RequestOutcome? {
         var reader = ByteReader(frame)
         guard let api = try? reader.read(Int16.self) else { return .close("an empty request") }
         var usage: RequestUsage?

@@ -77,7 +77,8 @@ struct LinkComparer {
             ])
         }
         return [
-            ("retention_ms", .optional(link.retention)), ("promotions", .array(promotions)),
+            ("retention_ms", .optional(link.retention?.rawValue)),
+            ("promotions", .array(promotions)),
             ("differences", known?.shown(to: audience).json ?? .null),
         ]
     }
@@ -98,7 +99,7 @@ struct LinkComparer {
         }
         let since =
             reports.followedAt.map {
-                "in the last \(max(0, context.loop.clock.wall - max(0, $0)) / 1_000 + 1) s"
+                "in the last \(max(0, context.loop.clock.wall - max(0, $0)).wholeSeconds + 1) s"
             } ?? "since before the metadata got its present leader"
         let cause = error.map { "the source cannot be asked (\(message(of: $0))), so " } ?? ""
         let unknown = Difference(

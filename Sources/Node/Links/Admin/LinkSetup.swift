@@ -185,7 +185,7 @@ extension ClusterLink {
         }
         if let rate = options.bytesPerSecond { link.bytesPerSecond = rate == 0 ? nil : Int64(rate) }
         if let time = options.startTime { link.startTime = Int64(time) }
-        if let retention = options.retention { link.retention = Int64(retention) }
+        if let retention = options.retention { link.retention = Milliseconds(retention) }
         return link
     }
 }

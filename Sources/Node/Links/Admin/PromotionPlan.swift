@@ -217,7 +217,7 @@ struct PromotionPlan {
         else { return .promoting }
         await context.cluster.published.wait(
             on: context.loop,
-            nanoseconds: .milliseconds(Int64(options.waitMilliseconds))
+            nanoseconds: options.waitMilliseconds.inNanoseconds
         ) { outcome(in: $0) != .promoting }
         return outcome(in: context.image)
     }

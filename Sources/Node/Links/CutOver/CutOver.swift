@@ -12,8 +12,8 @@ import Synchronization
 /// The metadata holds the step, and each step may be repeated, so a new leader simply continues.
 struct CutOver: Sendable {
     /// How long the last step waits for a source that may be gone.
-    private static let lastLookTime = Int64.seconds(3)
-    private static let learningTime = Int64.milliseconds(100)
+    private static let lastLookTime = Nanoseconds.seconds(3)
+    private static let learningTime = Nanoseconds.milliseconds(100)
 
     let context: LinkContext
     let follower: LinkFollower
@@ -100,7 +100,7 @@ struct CutOver: Sendable {
             guard !left.isEmpty, context.loop.clock.monotonic < deadline else {
                 return (reports, rules.unfinished(reports).pending)
             }
-            await context.loop.sleep(nanoseconds: .milliseconds(5))
+            await context.loop.sleep(for: .milliseconds(5))
         }
     }
 
@@ -126,7 +126,7 @@ struct CutOver: Sendable {
     /// The source is often gone, so an error is no fault: a failover's result then calls the loss unknown.
     private func lastLook(by known: [TopicPartition: MirrorReport]? = nil) async -> Look {
         let (found, done) = (Finding(), Signal())
-        let timer = context.loop.schedule(after: Self.lastLookTime) { done.fire() }
+        let timer = context.loop.schedule(in: Self.lastLookTime) { done.fire() }
         _ = Task(executorPreference: context.loop) {
             defer { done.fire() }
             guard let client = try? await context.connector.client(for: link, on: context.loop)

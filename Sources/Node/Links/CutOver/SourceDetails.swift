@@ -9,7 +9,7 @@ import Platform
 /// Details that only a Chronik source reports; see ``PrivateTag/cutOver``.
 struct SourceDetails: Sendable {
     /// A broker that takes longer would save no time.
-    private static let timeout = Int64.milliseconds(700)
+    private static let timeout = Nanoseconds.milliseconds(700)
 
     let source: SourceCluster
 

@@ -8,7 +8,7 @@ import Synchronization
 final class Stillness: Sendable {
     /// The ends must not move for this long, unless the source confirms that its writers have
     /// stopped.
-    static let quietTime = Int64.seconds(1)
+    static let quietTime = Nanoseconds.seconds(1)
 
     private let seen = Mutex<[KafkaUUID: [TopicPartition: (end: Offset, since: MonotonicTime)]]>([:]
     )
@@ -40,6 +40,6 @@ final class Stillness: Sendable {
 extension EventLoop {
     func sleep(until time: MonotonicTime) async {
         let left = time - clock.monotonic
-        if left > 0 { await sleep(nanoseconds: left) }
+        if left > 0 { await sleep(for: left) }
     }
 }

@@ -47,7 +47,8 @@ struct ClusterMirrors: Sendable {
             topics: topics.map(\.topic.id),
             starts: starts
         )
-        let timeout: Int64 = [.status, .moveStarts].contains(step) ? .seconds(2) : .seconds(60)
+        let timeout: Nanoseconds =
+            [.status, .moveStarts].contains(step) ? .seconds(2) : .seconds(60)
         let nodes = cluster.nodeIDs.filter(cluster.isLive)
         let responses = await cluster.loop.concurrently(nodes) { node -> NodeMirrorReport? in
             guard node != cluster.nodeID else { return await local.perform(call) }

@@ -99,7 +99,7 @@ final class SourceConnector: MirrorSources {
 private struct SourceIdentity: ConnectionCheck {
     let clusterID: String
 
-    func admit(_ connection: SocketConnection, timeout: Int64) async throws(ClientError) {
+    func admit(_ connection: SocketConnection, timeout: Nanoseconds) async throws(ClientError) {
         let request = MetadataRequest(topics: [])
         let found = try await connection.call(request, versions: 4...Int16.max, timeout: timeout)
         guard found.clusterId != clusterID else { return }

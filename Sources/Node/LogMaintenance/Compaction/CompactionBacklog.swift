@@ -38,7 +38,7 @@ final class CompactionBacklog: Sendable {
     }
 
     private func age(of replica: Replica) -> Int {
-        Int((clock.monotonic - replica.dueSince) / .seconds(1))
+        Int((clock.monotonic - replica.dueSince).wholeSeconds)
     }
 
     /// Replaces one loop's part of the backlog.

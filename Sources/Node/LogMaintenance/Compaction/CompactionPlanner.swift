@@ -20,7 +20,7 @@ import RaftRuntime
 /// compaction on can be undone, no decision removes a record that the topic's copy lacks. None
 /// reaches a record that a ``RecordHold`` needs.
 final class CompactionPlanner {
-    private static let callTimeout = Int64.seconds(2)
+    private static let callTimeout = Nanoseconds.seconds(2)
 
     /// The cleaned offsets that a partition's live replicas on other nodes have reported.
     private struct Reports {
@@ -269,7 +269,7 @@ extension CompactionPolicy {
             return nil
         }
         // A wrong clock must not end a wait.
-        func wait(_ time: Int64) -> Int64 {
+        func wait(_ time: Milliseconds) -> Milliseconds {
             time == 0 || clock.mayExpire(after: time) ? time : .max
         }
         self.init(

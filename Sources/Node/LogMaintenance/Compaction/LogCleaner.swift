@@ -15,8 +15,8 @@ package final class LogCleaner: PartitionObserver, CompactedReadGate, @unchecked
     // Unchecked: confined to the loop of its shard.
 
     /// The longest time to the next check while there is work to follow up.
-    private static let followUpNanoseconds = Int64.seconds(1)
-    private static let maxLeaseMilliseconds: Int64 = 60_000
+    private static let followUpNanoseconds = Nanoseconds.seconds(1)
+    private static let maxLeaseMilliseconds: Milliseconds = 60_000
 
     private weak var shard: PartitionShard?
     private let loop: EventLoop
@@ -63,9 +63,9 @@ package final class LogCleaner: PartitionObserver, CompactedReadGate, @unchecked
         )
     }
 
-    private var backoff: Int64 {
+    private var backoff: Nanoseconds {
         guard let dynamic = localNode.dynamicValue(of: .cleanerBackoff) else {
-            return .milliseconds(settings.backoffMilliseconds)
+            return settings.backoffMilliseconds.inNanoseconds
         }
         return .milliseconds(Int64(Int32(clamping: max(100, dynamic))))
     }
@@ -120,11 +120,11 @@ package final class LogCleaner: PartitionObserver, CompactedReadGate, @unchecked
 
     // MARK: Checks
 
-    private func scheduleCheck(after delay: Int64) {
+    private func scheduleCheck(after delay: Nanoseconds) {
         loop.preconditionInEventLoop()
         timer?.cancel()
         nextCheck = loop.clock.monotonic + delay
-        timer = loop.schedule(after: delay) { [weak self] in
+        timer = loop.schedule(in: delay) { [weak self] in
             guard let self else { return }
             start()
             shard?.onLoop { self.check($0.partitions.values.filter(\.usesCompaction)) }
@@ -133,7 +133,7 @@ package final class LogCleaner: PartitionObserver, CompactedReadGate, @unchecked
 
     private func followUp() { checkWithin(Self.followUpNanoseconds) }
 
-    private func checkWithin(_ delay: Int64) {
+    private func checkWithin(_ delay: Nanoseconds) {
         let due = loop.clock.monotonic + delay
         if timer != nil, due < nextCheck { scheduleCheck(after: delay) }
     }
@@ -278,7 +278,7 @@ package final class LogCleaner: PartitionObserver, CompactedReadGate, @unchecked
         }
 
         func pause() async throws(CleaningInterrupted) {
-            await cleaner.loop.sleep(nanoseconds: .milliseconds(20))
+            await cleaner.loop.sleep(for: .milliseconds(20))
             guard cleaner.mayClean(partition) else { throw CleaningInterrupted() }
         }
 
@@ -320,7 +320,7 @@ package final class LogCleaner: PartitionObserver, CompactedReadGate, @unchecked
         let asked = loop.clock.monotonic
         guard await partition.confirmsLead() else { return false }
         let retention = partition.configuration.compaction?.deleteRetentionMilliseconds ?? .max
-        let lease = Int64.milliseconds(min(retention / 10, Self.maxLeaseMilliseconds))
+        let lease = min(retention / 10, Self.maxLeaseMilliseconds).inNanoseconds
         progress[partition].servesUntil = asked + lease
         progress[partition].renewsAt = asked + lease / 2
         return true

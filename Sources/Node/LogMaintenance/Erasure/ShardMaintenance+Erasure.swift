@@ -11,7 +11,7 @@ extension ShardMaintenance {
         while !uploads.isDisjoint(with: uploader.unfinishedObjects)
             || (round != nil && rewriter.currentRound == round)
         {
-            await shard.loop.sleep(nanoseconds: .milliseconds(50))
+            await shard.loop.sleep(for: .milliseconds(50))
         }
     }
 

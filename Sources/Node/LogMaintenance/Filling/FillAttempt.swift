@@ -175,7 +175,7 @@ extension FillAttempt: CleaningHost {
     }
 
     func pause() async throws(CleaningInterrupted) {
-        await shard.loop.sleep(nanoseconds: .milliseconds(20))
+        await shard.loop.sleep(for: .milliseconds(20))
         guard mayWrite else { throw CleaningInterrupted() }
     }
 

@@ -21,8 +21,8 @@ actor ReplicaFiller: LoopActor, PartitionObserver {
         var handoverEpoch: LeaderEpoch?
     }
 
-    private static let firstDelay = Int64.milliseconds(200)
-    private static let longestDelay = Int64.seconds(10)
+    private static let firstDelay = Nanoseconds.milliseconds(200)
+    private static let longestDelay = Nanoseconds.seconds(10)
 
     nonisolated let loop: EventLoop
 
@@ -94,16 +94,16 @@ actor ReplicaFiller: LoopActor, PartitionObserver {
             entries[partition.groupID]?.handoverEpoch == epoch
         {
             await shard.handOverToWholeReplica(partition)
-            await loop.sleep(nanoseconds: delay)
+            await loop.sleep(for: delay)
             delay = min(2 * delay, Self.longestDelay)
         }
     }
 
     // MARK: Attempts
 
-    private func schedule(after delay: Int64) {
+    private func schedule(after delay: Nanoseconds) {
         timer?.cancel()
-        timer = loop.schedule(after: delay) { [weak self] in self?.onLoop { $0.startDueAttempt() } }
+        timer = loop.schedule(in: delay) { [weak self] in self?.onLoop { $0.startDueAttempt() } }
     }
 
     private func startDueAttempt() {

@@ -51,7 +51,7 @@ final class BlockedDeletions: PartitionObserver, @unchecked Sendable {
         shard.loop.preconditionInEventLoop()
         isRunning = true
         Task(executorPreference: shard.loop) { [self] in
-            await shard.loop.sleep(nanoseconds: HiddenRetention.fullDiskTimeout)
+            await shard.loop.sleep(for: HiddenRetention.fullDiskTimeout)
             await run(on: shard)
             isRunning = false
         }

@@ -19,10 +19,10 @@ import RaftRuntime
 /// A proposal that is refused or lost is made again by the next check.
 final class HiddenRetention: PartitionObserver, @unchecked Sendable {
     // Unchecked: confined to the shard's loop.
-    private static let checkInterval = Int64.milliseconds(500)
+    private static let checkInterval = Nanoseconds.milliseconds(500)
     /// During this time the metadata leader can make acts final, oldest first and on all replicas
     /// alike.
-    static let fullDiskTimeout = Int64.seconds(3)
+    static let fullDiskTimeout = Nanoseconds.seconds(3)
 
     private weak var shard: PartitionShard?
     private let loop: EventLoop
@@ -144,7 +144,7 @@ final class HiddenRetention: PartitionObserver, @unchecked Sendable {
 
     private func scheduleCheck() {
         guard timer == nil else { return }
-        timer = loop.schedule(after: Self.checkInterval) { [weak self] in self?.check() }
+        timer = loop.schedule(in: Self.checkInterval) { [weak self] in self?.check() }
     }
 
     private func check() {

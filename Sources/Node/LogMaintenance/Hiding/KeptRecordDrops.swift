@@ -49,7 +49,7 @@ final class KeptRecordDrops: @unchecked Sendable {
         conditions.set(key, to: condition)
         warningEnd?.cancel()
         let retention = localNode.published.read { $0.undoRetention }
-        warningEnd = loop.schedule(after: .milliseconds(min(retention, 1 << 40))) {
+        warningEnd = loop.schedule(in: min(retention, 1 << 40).inNanoseconds) {
             conditions.set(key, to: nil)
         }
     }

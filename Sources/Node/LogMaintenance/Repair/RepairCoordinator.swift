@@ -29,15 +29,15 @@ actor RepairCoordinator: LoopActor, PartitionObserver {
         var handoverDelay = RepairCoordinator.firstDelay
     }
 
-    private static let tick = Int64.milliseconds(100)
-    private static let firstDelay = Int64.milliseconds(200)
-    private static let longestRepairDelay = Int64.seconds(30)
+    private static let tick = Nanoseconds.milliseconds(100)
+    private static let firstDelay = Nanoseconds.milliseconds(200)
+    private static let longestRepairDelay = Nanoseconds.seconds(30)
     /// How long newly found damage waits at most behind the backoff of older damage.
-    private static let newDamageDelay = Int64.seconds(1)
+    private static let newDamageDelay = Nanoseconds.seconds(1)
     /// Between two searches for a better replica.
-    private static let longestHandoverDelay = Int64.seconds(2)
+    private static let longestHandoverDelay = Nanoseconds.seconds(2)
     /// Between two handovers to followers that may be damaged as well, below feature level 2.
-    private static let longestBlindHandoverDelay = Int64.seconds(3_600)
+    private static let longestBlindHandoverDelay = Nanoseconds.seconds(3_600)
 
     nonisolated let loop: EventLoop
     nonisolated let environment: MaintenanceEnvironment
@@ -71,8 +71,8 @@ actor RepairCoordinator: LoopActor, PartitionObserver {
         if timer == nil { schedule(after: 0) }
     }
 
-    private func schedule(after delay: Int64) {
-        timer = loop.schedule(after: delay) { [weak self] in self?.onLoop { $0.startDueWork() } }
+    private func schedule(after delay: Nanoseconds) {
+        timer = loop.schedule(in: delay) { [weak self] in self?.onLoop { $0.startDueWork() } }
     }
 
     private func startDueWork() {

@@ -8,9 +8,9 @@ import RaftRuntime
 
 /// The calls that one replica makes to another about damage; they belong to feature level 2.
 struct RepairPeers: Sendable {
-    static let statusTimeout = Int64.seconds(1)
+    static let statusTimeout = Nanoseconds.seconds(1)
     /// The peer reads within its budget for background work.
-    private static let readTimeout = Int64.seconds(20)
+    private static let readTimeout = Nanoseconds.seconds(20)
 
     /// `nil` on a standalone node, and below feature level 2.
     let calls: (any NodeCalls)?
@@ -37,7 +37,7 @@ struct RepairPeers: Sendable {
         _ call: NodeCall<Request, Response>,
         _ request: Request,
         to node: NodeID,
-        within timeout: Int64
+        within timeout: Nanoseconds
     ) async -> Response? {
         guard let calls, calls.livePeers[node] != nil else { return nil }
         return try? await calls.send(call, request, to: node, within: timeout)

@@ -11,18 +11,18 @@ import Platform
 /// background work. A ``ScrubCursor`` lets it go on after a restart.
 package actor Scrubber: LoopActor {
     /// Keeps the scrubber from competing with the node's startup.
-    private static let startDelayMilliseconds: Int64 = 5_000
+    private static let startDelayMilliseconds: Milliseconds = 5_000
     /// Until the first pass over a directory that was never scrubbed.
-    private static let firstPassMilliseconds: Int64 = 3_600_000
+    private static let firstPassMilliseconds: Milliseconds = 3_600_000
     /// The wall clock may jump, so it is read again after this long.
-    private static let longestWaitMilliseconds: Int64 = 60_000
-    private static let saveInterval = Int64.seconds(1)
+    private static let longestWaitMilliseconds: Milliseconds = 60_000
+    private static let saveInterval = Nanoseconds.seconds(1)
 
     package nonisolated let loop: EventLoop
 
     private let shards: [PartitionShard]
     private let cursorShard: PartitionShard
-    private let intervalMilliseconds: Int64
+    private let intervalMilliseconds: Milliseconds
     private let metrics: RepairMetrics
     private let limiter: LogLimiter
     private var cursor: ScrubCursor?
@@ -33,7 +33,7 @@ package actor Scrubber: LoopActor {
         shards: [PartitionShard],
         cursorShard: PartitionShard,
         in maintenance: MaintenanceEnvironment,
-        intervalMilliseconds: Int64
+        intervalMilliseconds: Milliseconds
     ) {
         loop = cursorShard.loop
         self.shards = shards
@@ -51,9 +51,9 @@ package actor Scrubber: LoopActor {
         wait(milliseconds: min(intervalMilliseconds, Self.startDelayMilliseconds))
     }
 
-    private func wait(milliseconds: Int64) {
-        let delay = Int64.milliseconds(min(milliseconds, Self.longestWaitMilliseconds))
-        _ = loop.schedule(after: delay) { [weak self] in
+    private func wait(milliseconds: Milliseconds) {
+        let delay = min(milliseconds, Self.longestWaitMilliseconds).inNanoseconds
+        _ = loop.schedule(in: delay) { [weak self] in
             guard let self else { return }
             Task.immediate(executorPreference: loop) { await self.runIfDue() }
         }
@@ -63,7 +63,7 @@ package actor Scrubber: LoopActor {
         var current = await loadedCursor()
         let now = loop.clock.wall
         if current.position == nil {
-            let elapsed = now.rawValue &- current.passStart.rawValue
+            let elapsed = Milliseconds(now.rawValue &- current.passStart.rawValue)
             guard elapsed >= intervalMilliseconds || elapsed < 0 else {
                 return wait(milliseconds: intervalMilliseconds - elapsed)
             }

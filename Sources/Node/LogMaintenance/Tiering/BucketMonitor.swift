@@ -9,7 +9,7 @@ import Platform
 /// It raises the generation after the start and as a heartbeat, and has a restored cluster take the
 /// prefix over once its predecessors have been inactive for long.
 package struct BucketMonitor: Sendable {
-    private static let longestHeartbeat = Int64.seconds(3_600)
+    private static let longestHeartbeat = Nanoseconds.seconds(3_600)
     private static let conditionKind = "bucket_not_taken_over"
 
     private let bucket: Bucket

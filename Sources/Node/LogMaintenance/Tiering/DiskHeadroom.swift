@@ -7,7 +7,7 @@ import Platform
 /// produces to tiered topics are refused while there is still space to flush the records in memory.
 final class DiskHeadroom: @unchecked Sendable {
     // Unchecked: confined to its loop.
-    private static let checkInterval = Int64.milliseconds(100)
+    private static let checkInterval = Nanoseconds.milliseconds(100)
 
     private let loop: EventLoop
     private let dataDisk: DataDisk
@@ -28,10 +28,10 @@ final class DiskHeadroom: @unchecked Sendable {
         guard !isWatching else { return }
         isWatching = true
         Task(executorPreference: loop) { [self] in
-            await loop.sleep(nanoseconds: Self.checkInterval)
+            await loop.sleep(for: Self.checkInterval)
             while isBehind() {
                 isUsedUp = await freeBytes() ?? .max < storage.headroomBytes
-                await loop.sleep(nanoseconds: Self.checkInterval)
+                await loop.sleep(for: Self.checkInterval)
             }
             (isWatching, isUsedUp) = (false, false)
         }

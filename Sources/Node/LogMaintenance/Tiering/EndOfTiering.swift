@@ -24,9 +24,9 @@ final class EndOfTiering: PartitionObserver, @unchecked Sendable {
         case awaitsReplicas(from: Offset)
     }
 
-    private static let retryInterval = Int64.seconds(1)
+    private static let retryInterval = Nanoseconds.seconds(1)
     /// A wait for replicas backs off to this interval, and is reported from then on.
-    private static let maxRetryInterval = Int64.seconds(8)
+    private static let maxRetryInterval = Nanoseconds.seconds(8)
     private static let conditionKind = "tiering_end_waits"
 
     private weak var shard: PartitionShard?
@@ -67,12 +67,12 @@ final class EndOfTiering: PartitionObserver, @unchecked Sendable {
             while isDue(partition) {
                 switch await advance(partition) {
                 case .committed: break
-                case .failed: await loop.sleep(nanoseconds: Self.retryInterval)
+                case .failed: await loop.sleep(for: Self.retryInterval)
                 case .awaitsReplicas(let start):
                     if delay == Self.maxRetryInterval {
                         await reportWait(of: partition, from: start)
                     }
-                    await loop.sleep(nanoseconds: delay)
+                    await loop.sleep(for: delay)
                     delay = min(2 * delay, Self.maxRetryInterval)
                 }
             }

@@ -22,7 +22,7 @@ package final class ExtentRewriter: PartitionObserver, @unchecked Sendable {
 
     /// Bounds the time that proposing one object takes from the loop.
     private static let extentsPerObject = 4096
-    private static let lostRetryInterval = Int64.seconds(10)
+    private static let lostRetryInterval = Nanoseconds.seconds(10)
 
     private struct Part: Sendable {
         let partition: Partition
@@ -138,7 +138,7 @@ package final class ExtentRewriter: PartitionObserver, @unchecked Sendable {
 
     private func scheduleLostRetry() {
         guard lostRetry == nil, !lost.isEmpty else { return }
-        lostRetry = loop.schedule(after: Self.lostRetryInterval) { [weak self] in
+        lostRetry = loop.schedule(in: Self.lostRetryInterval) { [weak self] in
             self?.lostRetry = nil
             self?.lost.retrySome()
             self?.start()

@@ -31,7 +31,7 @@ package struct LostObjectsCall: NodeCallHandler {
         request: Message.layout,
         response: Message.layout
     )
-    private static let timeout = Int64.seconds(1)
+    private static let timeout = Nanoseconds.seconds(1)
 
     let maintenance: [ShardMaintenance]
     let localNode: LocalNode

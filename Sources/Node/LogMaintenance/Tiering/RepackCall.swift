@@ -12,7 +12,7 @@ package struct RepackCall: NodeCallHandler {
         request: .list(ObjectName.layout, count: .uint16),
         response: .nothing
     )
-    private static let timeout = Int64.seconds(1)
+    private static let timeout = Nanoseconds.seconds(1)
 
     let maintenance: [ShardMaintenance]
     let localNode: LocalNode

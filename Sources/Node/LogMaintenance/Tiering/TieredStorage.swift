@@ -3,6 +3,7 @@ import KafkaProtocol
 import LogStorage
 import ObjectStorage
 import Partitions
+import Platform
 
 /// Tiered storage as the produces and fetches of one shard see it.
 final class TieredStorage: RemoteStorage {

@@ -19,8 +19,8 @@ package final class Uploader: CommitObserver, @unchecked Sendable {
 
     /// Bounds the time that planning and proposing one object take from the loop.
     private static let partitionsPerObject = 4096
-    private static let longestPause = Int64.milliseconds(250)
-    private static let longestBackoff = Int64.seconds(10)
+    private static let longestPause = Nanoseconds.milliseconds(250)
+    private static let longestBackoff = Nanoseconds.seconds(10)
 
     private enum State {
         case idle
@@ -53,7 +53,7 @@ package final class Uploader: CommitObserver, @unchecked Sendable {
     private var objects: Int { unfinishedObjects.count }
     private var settings: ObjectStorageSettings { storage.settings }
     private var metrics: UploadMetrics { storage.uploadMetrics }
-    private var interval: Int64 { .milliseconds(settings.uploadIntervalMilliseconds) }
+    private var interval: Nanoseconds { settings.uploadIntervalMilliseconds.inNanoseconds }
 
     /// `nil` on a node without an object store.
     init?(of shard: isolated PartitionShard, storage: NodeObjectStorage?) {
@@ -68,7 +68,7 @@ package final class Uploader: CommitObserver, @unchecked Sendable {
     }
 
     func start() {
-        _ = loop.schedule(after: interval) { [weak self] in
+        _ = loop.schedule(in: interval) { [weak self] in
             guard let self, state != .stopped else { return }
             start()
             tick()
@@ -271,7 +271,7 @@ package final class Uploader: CommitObserver, @unchecked Sendable {
         let built = await worker.run { upload.build() }
         if upload.parts.contains(where: \.batches.readsSegments), !headroom.isUsedUp {
             let pause = min(step.commitDelay, Self.longestPause)
-            worker.execute { worker.pause(for: pause) }
+            worker.execute { worker.pause(for: pause.rawValue) }
         }
         return built
     }
@@ -387,7 +387,7 @@ package final class Uploader: CommitObserver, @unchecked Sendable {
         guard uploads.scheduling == .idle || uploads.scheduling == .queued else { return }
         uploads.scheduling = .suspended
         uploads.failWaiters(with: error)
-        _ = loop.schedule(after: min(interval, Self.longestBackoff)) { [weak self] in
+        _ = loop.schedule(in: min(interval, Self.longestBackoff)) { [weak self] in
             guard uploads.scheduling == .suspended else { return }
             uploads.scheduling = .idle
             self?.evaluate(uploads)
@@ -399,9 +399,9 @@ package final class Uploader: CommitObserver, @unchecked Sendable {
         for uploads in ordered { uploads.failWaiters(with: error) }
         guard backoffTimer == nil else { return }
         let longest = min(interval, Self.longestBackoff)
-        let delay = longest >> max(0, 5 - consecutiveFailures)
+        let delay = Nanoseconds(longest.rawValue >> max(0, 5 - consecutiveFailures))
         consecutiveFailures += 1
-        backoffTimer = loop.schedule(after: delay) { [weak self] in
+        backoffTimer = loop.schedule(in: delay) { [weak self] in
             self?.backoffTimer = nil
             self?.planObject()
         }

@@ -7,9 +7,9 @@ import Synchronization
 /// ``ClockKeeper`` sets it.
 package final class ClusterClock: Sendable {
     /// Milliseconds by which a node's system clock may differ from the majority's.
-    package static let maxSkew: Int64 = 300_000
-    /// A system clock within this many milliseconds of the trusted time is used directly.
-    package static let precision: Int64 = 1_000
+    package static let maxSkew: Milliseconds = 300_000
+    /// A system clock within this time of the trusted time is used directly.
+    package static let precision: Milliseconds = 1_000
 
     private enum State {
         case starting
@@ -47,7 +47,7 @@ package final class ClusterClock: Sendable {
         #if CHRONIK_PLANT
         if PlantedMistake.inForce == .wrongClockExpires { return ClusterTime(wall) }
         #endif
-        return ClusterTime(abs(wall - trusted) <= Self.precision ? wall : trusted)
+        return ClusterTime(abs(wall - trusted) <= Self.precision.rawValue ? wall : trusted)
     }
 
     /// The time for due times: ``now`` without the slow catching up, which only protects against
@@ -55,7 +55,7 @@ package final class ClusterClock: Sendable {
     package var present: ClusterTime {
         let wall = system.wall.rawValue
         let reference = uptime + offset.load(ordering: .relaxed) + lag.load(ordering: .relaxed)
-        return ClusterTime(abs(wall - reference) <= Self.precision ? wall : reference)
+        return ClusterTime(abs(wall - reference) <= Self.precision.rawValue ? wall : reference)
     }
 
     /// The time for record timestamps: the system clock's, unless that is behind.
@@ -76,11 +76,11 @@ package final class ClusterClock: Sendable {
     }
 
     /// Whether data older than `age` may expire; call it before reading ``now``.
-    package func mayExpire(after age: Int64) -> Bool { mayExpire && measures(age) }
+    package func mayExpire(after age: Milliseconds) -> Bool { mayExpire && measures(age) }
 
     /// Whether a timestamp that seems `age` old cannot come from a clock that was far behind.
-    package func measures(_ age: Int64) -> Bool {
-        now.rawValue - min(max(0, age), TrustedTime.range.upperBound)
+    package func measures(_ age: Milliseconds) -> Bool {
+        now.rawValue - min(max(0, age.rawValue), TrustedTime.range.upperBound)
             >= firstAge.load(ordering: .relaxed)
     }
 
@@ -111,7 +111,7 @@ package final class ClusterClock: Sendable {
             systemClock == .isReference
             ? (trusted.time.rawValue, TrustedTime.tolerance)
             : (trusted.reference.rawValue, Self.maxSkew)
-        let offsets = expected - uptime - limit...expected - uptime + limit
+        let offsets = expected - uptime - limit.rawValue...expected - uptime + limit.rawValue
         state.withLock { state in
             offset.store(trusted.time.rawValue - uptime, ordering: .relaxed)
             lag.store(

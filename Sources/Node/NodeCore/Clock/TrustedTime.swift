@@ -14,8 +14,8 @@ import Platform
 /// | is over a day ahead at startup | follows | waits for a day of running time |
 /// | reverts what it gained at the last startup or acceptance | follows | continues |
 package struct TrustedTime: Sendable, Equatable {
-    package static let tolerance: Int64 = 3_600_000
-    static let day: Int64 = 86_400_000
+    package static let tolerance: Milliseconds = 3_600_000
+    static let day: Milliseconds = 86_400_000
     /// A longer downtime more likely means that the clock was wrong before the stop, or is wrong
     /// now.
     private static let longestDowntime = 30 * day
@@ -26,9 +26,9 @@ package struct TrustedTime: Sendable, Equatable {
     /// The reference's reading at `time`.
     package private(set) var reference: WallTime
     /// The last step of `time` that the monotonic clock has not confirmed.
-    package private(set) var step: Int64 = 0
+    package private(set) var step: Milliseconds = 0
     /// The running time for which expiry still waits after that step.
-    package private(set) var wait: Int64 = 0
+    package private(set) var wait: Milliseconds = 0
     /// Earlier timestamps may be from a clock that was far behind, so all ages count from here.
     package private(set) var agesFrom = ClusterTime(range.lowerBound)
     /// The time that the operator last accepted; each acceptance is applied once.
@@ -82,7 +82,7 @@ package struct TrustedTime: Sendable, Equatable {
     }
 
     /// Applies a reading after `elapsed` of running time.
-    package mutating func advance(by elapsed: Int64, to newReference: WallTime) {
+    package mutating func advance(by elapsed: Milliseconds, to newReference: WallTime) {
         let reading = Self.trusting(newReference)
         time += elapsed
         reference += elapsed
@@ -128,13 +128,13 @@ package struct TrustedTime: Sendable, Equatable {
         skip(max(0, reading - time))
     }
 
-    private mutating func skip(_ downtime: Int64) {
+    private mutating func skip(_ downtime: Milliseconds) {
         time += downtime
         step = wait > 0 ? step + downtime : downtime
         if downtime > Self.day { wait = Self.day }
     }
 
-    private mutating func follow(_ newReference: WallTime, byAtMost limit: Int64) {
+    private mutating func follow(_ newReference: WallTime, byAtMost limit: Milliseconds) {
         reference = newReference
         let reading = referenceTime
         if isReferenceBehind, time - reading <= step + Self.tolerance {
@@ -158,13 +158,16 @@ extension TrustedTime: BinaryCodable {
     package static let layout = Layout.constant(Self(reference: 0))
         .then(\.time, as: timeLayout.typed(as: ClusterTime.self))
         .then(\.reference, as: timeLayout.typed(as: WallTime.self))
-        .then(\.step, as: timeLayout)
-        .then(\.wait, as: timeLayout)
+        .then(\.step, as: timeLayout.typed(as: Milliseconds.self))
+        .then(\.wait, as: timeLayout.typed(as: Milliseconds.self))
         .then(\.agesFrom, as: timeLayout.typed(as: ClusterTime.self))
         .then(\.acceptance, as: timeLayout.typed(as: WallTime.self))
         .then(\.lacksDowntime, as: UInt8.layout.map({ $0 == 1 }, encoding: { $0 ? 1 : 0 }))
         .version(1)
-        .require({ $0.step >= 0 && (0...day).contains($0.wait) }, else: { .invalidLength($0.wait) })
+        .require(
+            { $0.step >= 0 && (0...day).contains($0.wait) },
+            else: { .invalidLength($0.wait.rawValue) }
+        )
 
     package static let timeLayout = Int64.layout.require(
         { range.contains($0) },

@@ -13,7 +13,7 @@ package struct StateMemory: Sendable {
     /// The share groups' unsettled records, and their sessions.
     package let shareDelivery: MemoryShare
     /// How long a producer must have been idle before it may be evicted.
-    package let evictionIdleMilliseconds: Int64
+    package let evictionIdleMilliseconds: Milliseconds
     package let evictedProducers: Counter
 
     package init(

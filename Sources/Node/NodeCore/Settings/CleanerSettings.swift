@@ -4,7 +4,7 @@ import ServerDefaults
 /// How a node cleans compacted partitions.
 package struct CleanerSettings: Sendable {
     /// Time between two checks for partitions to compact.
-    package var backoffMilliseconds = Int64(Defaults.cleanerBackoffMs)
+    package var backoffMilliseconds = Defaults.cleanerBackoffMs
     /// Memory for key maps; each event loop gets an equal share.
     package var keyMapBytes = 128 << 20
 

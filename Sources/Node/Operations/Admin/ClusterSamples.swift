@@ -18,7 +18,7 @@ final class ClusterSamples: Sendable {
         var damage: [DamagedRecords] = []
         /// Sorted by topic and partition.
         var proposals: [(id: TopicPartition, count: Int)] = []
-        var lags: [(id: TopicPartition, nanoseconds: Int64)] = []
+        var lags: [(id: TopicPartition, nanoseconds: Nanoseconds)] = []
         /// The age of the oldest open transaction, for the partitions that have one.
         var transactionAges: [(id: TopicPartition, seconds: Double)] = []
         var aborted: [(id: TopicPartition, count: Int)] = []
@@ -107,7 +107,7 @@ final class ClusterSamples: Sendable {
             labels: ["topic", "partition"]
         ) { [self] in
             values.withLock { $0.lags }.map {
-                .init([$0.id.topic, "\($0.id.partition)"], Double($0.nanoseconds) / 1e9)
+                .init([$0.id.topic, "\($0.id.partition)"], $0.nanoseconds.fractionalSeconds)
             }
         }
         registry.collected(

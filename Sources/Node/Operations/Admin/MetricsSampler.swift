@@ -130,10 +130,10 @@ final class MetricsSampler: Sendable {
     private func look(
         at readings: [(key: TopicPartition, value: PartitionReading)],
         _ now: MonotonicTime
-    ) -> [(id: TopicPartition, nanoseconds: Int64)] {
+    ) -> [(id: TopicPartition, nanoseconds: Nanoseconds)] {
         lags.withLock { known in
             var next: [TopicPartition: ReplicationLag] = [:]
-            var found: [(id: TopicPartition, nanoseconds: Int64)] = []
+            var found: [(id: TopicPartition, nanoseconds: Nanoseconds)] = []
             for (id, reading) in readings {
                 guard let (end, slowest) = reading.replication, let term = reading.leaderEpoch
                 else { continue }

@@ -10,7 +10,7 @@ import Security
 /// Gives the admin API the users, the ACLs and the audit log that Kafka clients have.
 package final class NodeAdminAccess: AdminAccess {
     /// How long the response to a wrong password or token is held back.
-    static let failureDelayNanoseconds = Int64.milliseconds(250)
+    static let failureDelayNanoseconds = Nanoseconds.milliseconds(250)
 
     package let audit: AuditLog
     package let applications: any ApplicationLogins
@@ -67,7 +67,7 @@ package final class NodeAdminAccess: AdminAccess {
     }
 
     package func delayRejection() async {
-        await loop.sleep(nanoseconds: Self.failureDelayNanoseconds)
+        await loop.sleep(for: Self.failureDelayNanoseconds)
     }
 
     package func allows(

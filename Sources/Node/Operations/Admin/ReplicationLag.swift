@@ -23,8 +23,8 @@ struct ReplicationLag: Sendable {
     /// Takes a sample at `now`, when the leader's log ends at `end` and the slowest voter is known
     /// to have everything through `slowest`.
     ///
-    /// - Returns: The lag in nanoseconds.
-    mutating func sample(at now: MonotonicTime, end: UInt64, slowest: UInt64) -> Int64 {
+    /// - Returns: The lag.
+    mutating func sample(at now: MonotonicTime, end: UInt64, slowest: UInt64) -> Nanoseconds {
         marks.removeAll { $0.end <= slowest }
         if end > slowest, end > marks.last?.end ?? 0 {
             if marks.count == Self.limit { thin() }

@@ -11,7 +11,7 @@ struct ScrapedGroup: Sendable {
         case abandoned
     }
 
-    private static let recentMilliseconds: Int64 = 86_400_000
+    private static let recentMilliseconds: Milliseconds = 86_400_000
     /// Bounds the recent groups, because a group with a random id has also just committed when it
     /// is abandoned.
     private static let seriesPerRecentGroup = 50

@@ -11,7 +11,7 @@ package protocol StartChecker: Sendable {
     /// Changes nothing; the result is unknown if it takes longer than `nanoseconds`.
     ///
     /// Only a cluster that began at level 6 needs the keytabs that no setting asks for.
-    func report(within nanoseconds: Int64, beganAtLevel6: Bool) async -> StartReport
+    func report(within nanoseconds: Nanoseconds, beganAtLevel6: Bool) async -> StartReport
     /// False if a node with these authorities is sure to refuse the chain; verifies signatures.
     func isTrusted(_ chain: ByteSlice, by authorities: ByteSlice) -> Bool
 }
@@ -19,7 +19,7 @@ package protocol StartChecker: Sendable {
 /// Asks every node whether it could come back after a restart.
 struct StartChecks: NodeCallHandler {
     /// With a second for the network, it is within the admin port's deadline.
-    private static let timeout = Int64.seconds(3)
+    private static let timeout = Nanoseconds.seconds(3)
     private static let call = NodeCall(.startCheck, request: .nothing, response: StartReport.layout)
 
     let cluster: ClusterState

@@ -6,7 +6,7 @@ import Platform
 /// Reports one share of the ``StateMemory`` in the metrics, and in health and the log when it runs
 /// low.
 package struct StateMemoryMonitor: Sendable {
-    private static let interval = Int64.seconds(2)
+    private static let interval = Nanoseconds.seconds(2)
 
     let state: String
     let share: MemoryShare
@@ -47,7 +47,7 @@ package struct StateMemoryMonitor: Sendable {
     ) {
         for monitor in monitors { monitor.report(to: conditions, log) }
         loop.execute {
-            _ = loop.schedule(after: interval) { [weak loop] in
+            _ = loop.schedule(in: interval) { [weak loop] in
                 if let loop { check(monitors, conditions, log, on: loop) }
             }
         }

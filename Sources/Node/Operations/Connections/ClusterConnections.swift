@@ -29,7 +29,7 @@ package struct ClusterConnections: NodeCallHandler {
         response: .rest
     )
     /// Shorter than the admin port's deadline, so that the other nodes' rows still arrive.
-    private static let timeout = Int64.seconds(3)
+    private static let timeout = Nanoseconds.seconds(3)
 
     private let cluster: ClusterState
     private let server: SocketServer

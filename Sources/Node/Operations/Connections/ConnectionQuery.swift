@@ -111,8 +111,8 @@ extension ConnectionQuery {
         case .out: row.rates.bytesOut
         case .requests: row.rates.requests
         case .bytes: Double(row.total.bytesIn) + Double(row.total.bytesOut)
-        case .idle: Double(row.idleMilliseconds)
-        case .age: Double(row.ageMilliseconds)
+        case .idle: Double(row.idleMilliseconds.rawValue)
+        case .age: Double(row.ageMilliseconds.rawValue)
         }
     }
 }

@@ -33,8 +33,8 @@ struct ConnectionRow: Sendable, BinaryCodable {
     let lastAPI: String
     let port: UInt16
     let openedMilliseconds: WallTime
-    let ageMilliseconds: Int64
-    let idleMilliseconds: Int64
+    let ageMilliseconds: Milliseconds
+    let idleMilliseconds: Milliseconds
     let requestsInProgress: Int32
     private(set) var total = ConnectionTraffic.Counts()
     let rates: ConnectionTraffic.Rates
@@ -121,8 +121,9 @@ extension ConnectionRow {
             "login": .string("\(login)"), "mechanism": text(mechanism),
             "principal": text(principal), "address": text(address), "client_id": text(clientID),
             "software_name": text(softwareName), "software_version": text(softwareVersion),
-            "opened_ms": .integer(openedMilliseconds.rawValue), "age_ms": .integer(ageMilliseconds),
-            "idle_ms": .integer(idleMilliseconds),
+            "opened_ms": .integer(openedMilliseconds.rawValue),
+            "age_ms": .integer(ageMilliseconds.rawValue),
+            "idle_ms": .integer(idleMilliseconds.rawValue),
             "last_api": text(lastAPI), "requests_in_progress": .integer(requestsInProgress),
             "requests": .integer(total.requests), "bytes_in": .integer(total.bytesIn),
             "bytes_out": .integer(total.bytesOut), "rates": rates.json,

@@ -58,7 +58,9 @@ package final class ActivityRecorder: Sendable {
             await self?.history.begin()
             while let before = earlier {
                 let now = loop.clock.wall
-                await loop.sleep(nanoseconds: .milliseconds(interval - now.rawValue % interval))
+                await loop.sleep(
+                    for: (interval - Milliseconds(now.rawValue % interval.rawValue)).inNanoseconds
+                )
                 earlier = await self?.sample(since: before)
             }
         }
@@ -70,7 +72,7 @@ package final class ActivityRecorder: Sendable {
         if let space = await statistics.diskSpace() {
             (current.freeBytes, current.totalBytes) = (Int64(space.free), Int64(space.size))
         }
-        current.uptimeMilliseconds = (now - began) / 1_000_000
+        current.uptimeMilliseconds = (now - began).inMilliseconds
         current.connections = server.connectionCount.current
         return current
     }
@@ -81,7 +83,9 @@ package final class ActivityRecorder: Sendable {
 
     private func readTraffic() {
         let reading = BilledTraffic.Reading(of: metrics, at: loop.clock.monotonic)
-        let intervals = Int(BilledTraffic.windowMilliseconds / NodeActivity.intervalMilliseconds)
+        let intervals = Int(
+            BilledTraffic.windowMilliseconds.divided(by: NodeActivity.intervalMilliseconds)
+        )
         traffic.withLock { $0 = Array($0.suffix(intervals)) + [reading] }
     }
 
@@ -98,7 +102,9 @@ package final class ActivityRecorder: Sendable {
 
     private func sample(since before: Totals) async -> Totals {
         let interval = NodeActivity.intervalMilliseconds
-        let time = WallTime((loop.clock.wall.rawValue + interval / 2) / interval * interval)
+        let time = WallTime(
+            (loop.clock.wall + interval / 2).rawValue / interval.rawValue * interval.rawValue
+        )
         // A timer that fires early must not end the same interval twice.
         guard activity.withLock({ $0.samples.last?.time }) != time else { return before }
         let now = totals
@@ -107,8 +113,8 @@ package final class ActivityRecorder: Sendable {
             LatencyHistogram.nanoseconds(atQuantile: quantile, of: counts).map { $0 / 1_000 } ?? -1
         }
         // Counts that added up over missed ticks are averaged, or they would show as a spike.
-        let elapsed = (now.nanoseconds - before.nanoseconds) / 1_000_000
-        let intervals = max(1, (elapsed + interval / 2) / interval)
+        let elapsed = (now.nanoseconds - before.nanoseconds).inMilliseconds
+        let intervals = max(1, (elapsed + interval / 2).divided(by: interval))
         let sample = NodeActivity.Sample(
             time: time,
             bytesIn: Int64(clamping: now.bytesIn &- before.bytesIn) / intervals,

@@ -59,7 +59,7 @@ struct BilledTraffic: Sendable {
     ]
 
     /// Listings and deletions come once a minute, so a shorter window would mostly miss them.
-    static let windowMilliseconds: Int64 = 60_000
+    static let windowMilliseconds: Milliseconds = 60_000
 
     static let layout: Layout<BilledTraffic> = Layout.constant(Self()).then(\.perSecond)
 
@@ -74,7 +74,7 @@ struct BilledTraffic: Sendable {
         guard let first = readings.first, let last = readings.last,
             last.nanoseconds > first.nanoseconds
         else { return }
-        let seconds = Double(last.nanoseconds - first.nanoseconds) / 1e9
+        let seconds = (last.nanoseconds - first.nanoseconds).fractionalSeconds
         for (series, total) in last.totals {
             perSecond[series] = (total - (first.totals[series] ?? 0)) / seconds
         }

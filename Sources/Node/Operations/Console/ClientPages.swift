@@ -98,7 +98,7 @@ struct ClientPages {
             "address": .optional(isShown ? "\(address)" : nil), "node": .node(found.node),
             "state": .string("\(report.state)"),
             "error": .optional(report.error == .none ? nil : report.error.name),
-            "last_push_age_ms": .integer(report.ageMilliseconds),
+            "last_push_age_ms": .integer(report.ageMilliseconds.rawValue),
             "interval_ms": .integer(report.intervalMilliseconds),
             "series": .integer(report.seriesCount),
         ])

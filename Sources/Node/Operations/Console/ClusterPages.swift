@@ -42,7 +42,7 @@ struct ClusterPages {
                 "nodes_alive": .integer(alive), "topics": .integer(topics.count),
                 "partitions": .integer(topics.reduce(0) { $0 + $1.partitions.count }),
                 "groups": .integer(groups.groups.count), "size_bytes": .integer(size),
-                "interval_ms": .integer(NodeActivity.intervalMilliseconds),
+                "interval_ms": .integer(NodeActivity.intervalMilliseconds.rawValue),
                 "history": .array(
                     Self.history(of: Array(activities.values), errors, among: nodes.count)
                 ),
@@ -103,7 +103,7 @@ struct ClusterPages {
     ) -> JSONValue {
         guard !samples.isEmpty else { return .null }
         let sum = samples.reduce(0.0) { $0 + Double(part($1)) }
-        return .rounded(sum * 1_000 / Double(NodeActivity.intervalMilliseconds))
+        return .rounded(sum * 1_000 / Double(NodeActivity.intervalMilliseconds.rawValue))
     }
 
     func nodes() async throws(ConsoleError) -> JSONValue {
@@ -145,7 +145,8 @@ struct ClusterPages {
     private static func status(_ node: NodeActivity) -> JSONValue {
         let last = Array(node.samples.suffix(1))
         return .object([
-            "version": .string(node.release), "uptime_ms": .integer(node.uptimeMilliseconds),
+            "version": .string(node.release),
+            "uptime_ms": .integer(node.uptimeMilliseconds.rawValue),
             "connections": .integer(node.connections),
             "disk_free_bytes": .optional(node.freeBytes < 0 ? nil : node.freeBytes),
             "disk_total_bytes": .optional(node.totalBytes < 0 ? nil : node.totalBytes),

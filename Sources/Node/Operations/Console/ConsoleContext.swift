@@ -21,10 +21,10 @@ import Security
 /// | anonymous | by the ACLs | by the ACLs | by the ACLs, unless a listener demands a login |
 /// | the token's holder | all | none | none |
 struct ConsoleContext: Sendable {
-    static let callTimeout = Int64.seconds(2)
+    static let callTimeout = Nanoseconds.seconds(2)
     /// Shorter than the admin port's deadline, so that a change's own error reaches the caller.
     static let changeTimeoutMilliseconds: Int32 = 4_000
-    private static let changeCallTimeout = Int64.milliseconds(
+    private static let changeCallTimeout = Nanoseconds.milliseconds(
         Int64(changeTimeoutMilliseconds) + 200
     )
 
@@ -210,7 +210,7 @@ struct ConsoleContext: Sendable {
         _ call: NodeCall<Request, Response>,
         _ request: Request,
         to node: NodeID,
-        within timeout: Int64 = callTimeout
+        within timeout: Nanoseconds = callTimeout
     ) async throws(ConsoleError) -> Response {
         try requireReachable(node)
         guard let network = cluster.network else { throw .nodeIsDown(node) }
@@ -374,7 +374,7 @@ struct ConsoleContext: Sendable {
                 position,
                 of: indexes.map { TopicPartition(topic: topic.name, partition: $0) },
                 readCommitted: isReadCommitted,
-                timeoutMs: Int32(Self.callTimeout / 1_000_000)
+                timeoutMs: Int32(Self.callTimeout.inMilliseconds.rawValue)
             )
             return try await send(request, version: 10, to: leader).topics.flatMap(\.partitions)
                 .map { ($0.partitionIndex, $0.errorCode, $0.offset) }

@@ -25,11 +25,11 @@ struct NodeActivity: Sendable, Equatable, BinaryCodable {
         )
     }
 
-    static let intervalMilliseconds: Int64 = 5_000
+    static let intervalMilliseconds: Milliseconds = 5_000
     static let maxSamples = 180
 
     var release = ""
-    var uptimeMilliseconds: Int64 = 0
+    var uptimeMilliseconds: Milliseconds = 0
     var connections: Int64 = 0
     /// -1 if unknown.
     var freeBytes: Int64 = -1

@@ -15,7 +15,7 @@ import Synchronization
 ///
 /// The registry checks the ACLs.
 struct ConsoleRegistry: Sendable {
-    private static let lookupTimeout = Int64.seconds(1)
+    private static let lookupTimeout = Nanoseconds.seconds(1)
 
     private let client: ConsoleContext
 
@@ -116,7 +116,7 @@ struct ConsoleRegistry: Sendable {
             done.fire()
         }
         Task(executorPreference: loop) {
-            await loop.sleep(nanoseconds: Self.lookupTimeout)
+            await loop.sleep(for: Self.lookupTimeout)
             done.fire()
         }
         await done.wait()

@@ -73,7 +73,7 @@ struct ErrorHistory: Sendable {
         let samples = byTime[time] ?? []
         let sum = samples.reduce(0.0) { $0 + Double(part($1)) }
         guard sum > 0 || samples.count >= nodeCount else { return .null }
-        return .rounded(sum * 1_000 / Double(NodeActivity.intervalMilliseconds))
+        return .rounded(sum * 1_000 / Double(NodeActivity.intervalMilliseconds.rawValue))
     }
 
     var mostFrequent: [JSONValue] {

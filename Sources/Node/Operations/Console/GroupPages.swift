@@ -228,7 +228,7 @@ struct GroupPages {
         guard type == .share else { return .null }
         let known = partitions.compactMap { $0?.share }
         let ages = known.compactMap(\.milliseconds)
-        let oldest: Int64? = ages.count < partitions.count ? nil : ages.max() ?? 0
+        let oldest: Milliseconds? = ages.count < partitions.count ? nil : ages.max() ?? 0
         func sum(_ figure: (SharePartitionSummary) -> Int64) -> JSONValue {
             let total: Int64 = known.reduce(0) { $0 &+ figure($1.summary) }
             return .optional(known.count < partitions.count ? nil : total)
@@ -238,7 +238,7 @@ struct GroupPages {
             "redeliveries": sum(\.redeliveries), "dead_letters": sum(\.deadLetters),
             "ready": sum(\.ready), "archiving": sum(\.archiving),
             "expired": sum(\.expired), "discarded": sum(\.discarded),
-            "oldest_age_ms": .optional(oldest),
+            "oldest_age_ms": .optional(oldest?.rawValue),
         ])
     }
 }

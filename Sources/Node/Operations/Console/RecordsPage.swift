@@ -42,7 +42,7 @@ struct RecordsPage {
     }
 
     static let maxPartitions = 500
-    static let timeout = Int64.seconds(2)
+    static let timeout = Nanoseconds.seconds(2)
 
     private let client: ConsoleContext
     let topic: MetadataImage.Topic

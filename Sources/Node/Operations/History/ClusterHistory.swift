@@ -31,9 +31,9 @@ package final class ClusterHistory: NodeCallHandler {
     /// The history of topics may use `memory.bytes` divided by this, and that of groups as much
     /// again.
     private static let memoryDivisor = 32
-    private static let timeout = Int64.seconds(1)
+    private static let timeout = Nanoseconds.seconds(1)
     /// Lets the other nodes end the same interval before they are asked what has changed in it.
-    private static let peerDelay = Int64.milliseconds(250)
+    private static let peerDelay = Nanoseconds.milliseconds(250)
 
     private let cluster: ClusterState
     private let statistics: ClusterStatistics
@@ -85,7 +85,7 @@ package final class ClusterHistory: NodeCallHandler {
 
     /// The topics that changed on any node; `nil` if a node did not respond, or has joined or left.
     private func changedTopics() async -> Set<KafkaUUID>? {
-        if nodeCount > 1 { await cluster.loop.sleep(nanoseconds: Self.peerDelay) }
+        if nodeCount > 1 { await cluster.loop.sleep(for: Self.peerDelay) }
         let found: [NodeID: TopicIDs] = await ask(.changedTopics)
         let nodes = Set(found.keys)
         let earlier = reporters.withLock { reporters in

@@ -34,12 +34,12 @@ final class CounterRates: Sendable {
                     if let before { sum = sum + replica.traffic.since(before) }
                 }
             }
-            return TrafficRates(sum, seconds: Double(now.time - earlier.time) / 1e9)
+            return TrafficRates(sum, seconds: (now.time - earlier.time).fractionalSeconds)
         }
     }
 
-    private static let interval = Int64.seconds(4)
-    private static let longest = Int64.seconds(60)
+    private static let interval = Nanoseconds.seconds(4)
+    private static let longest = Nanoseconds.seconds(60)
 
     /// At most two, oldest first.
     private let kept = Mutex<[Reading]>([])

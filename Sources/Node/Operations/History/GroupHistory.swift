@@ -34,7 +34,7 @@ final class GroupHistory: Sendable {
     /// The limit on group partitions whose lag is read in one interval; the last batch may exceed
     /// it.
     static let maxPartitions = 20_000
-    private static let readTimeout = Int64.seconds(2)
+    private static let readTimeout = Nanoseconds.seconds(2)
     private static let groupsPerBatch = 256
 
     private let coordinators: GroupService

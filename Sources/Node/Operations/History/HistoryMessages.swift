@@ -85,7 +85,7 @@ extension SampleInterval: BinaryCodable {
     static let layout = Layout(
         Self.init,
         fields: Field(\.time, as: count.typed(as: WallTime.self)),
-        Field(\.milliseconds, as: count),
+        Field(\.milliseconds, as: count.typed(as: Milliseconds.self)),
         Field(\.nodes)
     )
 }

@@ -48,14 +48,14 @@ struct MergedHistory<Figures: BinaryCodable & Sendable>: Sendable {
         let end = NodeActivity.commonEnd(of: nodes.compactMap { $0.samples.last?.interval.time })
         let byTime = Dictionary(grouping: nodes.flatMap(\.samples), by: \.interval.time)
         steps = (0..<Int64(NodeActivity.maxSamples)).reversed().map {
-            let time = WallTime(end.rawValue &- $0 * SampleInterval.step)
+            let time = WallTime(end.rawValue &- $0 * SampleInterval.step.rawValue)
             return (time, byTime[time] ?? [])
         }
     }
 
     private func json(_ samples: [JSONValue]) -> JSONValue {
         .object([
-            "interval_ms": .integer(SampleInterval.step), "limited": .bool(isLimited),
+            "interval_ms": .integer(SampleInterval.step.rawValue), "limited": .bool(isLimited),
             "samples": .array(samples),
         ])
     }
@@ -117,6 +117,7 @@ extension NodeActivity {
     /// Nodes end an interval at slightly different moments, and a partial sum would be a dip.
     static func commonEnd(of latest: [WallTime]) -> WallTime {
         let newest = latest.max() ?? 0
-        return latest.filter { newest.rawValue &- $0.rawValue <= intervalMilliseconds }.min() ?? 0
+        return latest.filter { newest.rawValue &- $0.rawValue <= intervalMilliseconds.rawValue }
+            .min() ?? 0
     }
 }

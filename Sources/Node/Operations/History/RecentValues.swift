@@ -8,11 +8,13 @@ struct SampleInterval: Sendable, Equatable {
     /// The interval's end: a multiple of ``step``, so that nodes agree.
     var time: WallTime
     /// The interval's actual length; 0 if the node started within it, and so may have lost counts.
-    var milliseconds: Int64
+    var milliseconds: Milliseconds
     /// How many nodes the cluster had.
     var nodes: Int32
 
-    func perSecond(_ count: Int64) -> Double { Double(count) * 1_000 / Double(milliseconds) }
+    func perSecond(_ count: Int64) -> Double {
+        Double(count) * 1_000 / Double(milliseconds.rawValue)
+    }
 }
 
 /// The values of keys over the last minutes.

@@ -59,7 +59,7 @@ final class TrafficHistory: Sendable {
     }
 
     /// A shorter window says little about a client that sends a batch only occasionally.
-    private static let shortestWindow = Int64.seconds(4)
+    private static let shortestWindow = Nanoseconds.seconds(4)
 
     private let shards: [PartitionShard]
     private let clock: any Clock
@@ -88,7 +88,7 @@ final class TrafficHistory: Sendable {
             let interval = SampleInterval(
                 time: time,
                 milliseconds: earlier.count < 2
-                    ? 0 : (now.nanoseconds - before.nanoseconds) / 1_000_000,
+                    ? 0 : (now.nanoseconds - before.nanoseconds).inMilliseconds,
                 nodes: nodes
             )
             let (traffic, changed) = (now.traffic(since: before), now.changedTopics(since: before))
@@ -112,7 +112,7 @@ final class TrafficHistory: Sendable {
         guard let earlier, now.nanoseconds - earlier.nanoseconds >= Self.shortestWindow else {
             return CurrentTraffic(interval: .init(time: 0, milliseconds: 0, nodes: nodes))
         }
-        let milliseconds = (now.nanoseconds - earlier.nanoseconds) / 1_000_000
+        let milliseconds = (now.nanoseconds - earlier.nanoseconds).inMilliseconds
         return CurrentTraffic(
             interval: .init(time: 0, milliseconds: milliseconds, nodes: nodes),
             topics: await worker.run { now.traffic(since: earlier) }

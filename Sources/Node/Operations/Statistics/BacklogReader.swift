@@ -10,7 +10,7 @@ import Synchronization
 /// The timestamps of records in segments are read on a worker for at most ``diskTimeout``, and
 /// cached: a group that has stopped asks for the same offset at every scrape.
 final class BacklogReader: Sendable {
-    static let diskTimeout = Int64.milliseconds(250)
+    static let diskTimeout = Nanoseconds.milliseconds(250)
     private static let maxCached = 65_536
 
     private let shards: [PartitionShard]
@@ -42,10 +42,10 @@ final class BacklogReader: Sendable {
         return offsets.map { offset in
             guard let reading = found[offset] else { return nil }
             let next = reading.lookup.time(given: cached[reading.start])
-            let age: Int64? =
+            let age: Milliseconds? =
                 switch next {
                 case .noRecord: 0
-                case .at(let time) where time >= 0: max(0, now.rawValue - time)
+                case .at(let time) where time >= 0: Milliseconds(max(0, now.rawValue - time))
                 case .at, .unknown: nil
                 }
             return Backlog(

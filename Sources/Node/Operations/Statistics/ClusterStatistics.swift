@@ -26,9 +26,9 @@ package final class ClusterStatistics: NodeCallHandler {
         request: StatisticsRequest.layout,
         response: .rest
     )
-    static let timeout = Int64.milliseconds(500)
+    static let timeout = Nanoseconds.milliseconds(500)
     /// The longer timeout for a single group, which has no partial result without its coordinator.
-    private static let coordinatorTimeout = Int64.seconds(2)
+    private static let coordinatorTimeout = Nanoseconds.seconds(2)
 
     private let nodeID: NodeID
     private let leaders: LeaderTable

@@ -13,7 +13,7 @@ struct OffsetReference: Sendable, Hashable {
 struct Backlog: Sendable, Equatable {
     var endOffset: Offset
     /// The age of the first record, 0 if there is none; `nil` if it could not be read in time.
-    var milliseconds: Int64?
+    var milliseconds: Milliseconds?
     /// The offset that was asked for, or the log's start if that is later; 0 from other nodes below
     /// feature level 3.
     var firstOffset: Offset = 0
@@ -53,7 +53,7 @@ struct PartitionLag: Sendable, Equatable {
     var records: Int64? { backlog?.isExhausted == true ? 0 : offsets }
     /// The age of the oldest record that the group has not committed.
     var seconds: Double? {
-        (share?.milliseconds ?? backlog?.milliseconds).map { Double($0) / 1_000 }
+        (share?.milliseconds ?? backlog?.milliseconds)?.fractionalSeconds
     }
 }
 

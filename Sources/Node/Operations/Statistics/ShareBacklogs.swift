@@ -10,14 +10,14 @@ import ShareDelivery
 struct ShareBacklog: Sendable, Equatable {
     let summary: SharePartitionSummary
     /// The age of the oldest unsettled record, 0 if there is none; `nil` if it could not be read.
-    let milliseconds: Int64?
+    let milliseconds: Milliseconds?
 }
 
 /// Asks the leaders of share groups' partitions for their backlogs.
 struct ShareBacklogs: Sendable {
     private static let concurrentGroups = 32
     /// No request starts after this timeout, so a leader that hangs delays a list only once.
-    private static let timeout = Int64.seconds(2)
+    private static let timeout = Nanoseconds.seconds(2)
 
     let client: ShareStateClient
     let loop: EventLoop
@@ -66,7 +66,7 @@ struct ShareBacklogs: Sendable {
                 id: name,
                 committedOffset: summary.startOffset,
                 backlog: nil,
-                share: ShareBacklog(summary: summary, milliseconds: age),
+                share: ShareBacklog(summary: summary, milliseconds: age.map(Milliseconds.init(_:))),
                 lockedJobs: summary.inFlight
             )
         }

@@ -109,7 +109,7 @@ extension Backlog: StatisticsItem {
     static let layout = Layout(
         { Self(endOffset: $0, milliseconds: $1) },
         fields: Field(\.endOffset, as: position),
-        Field(\.milliseconds, as: Int64.layout.orNegative)
+        Field(\.milliseconds, as: Int64.layout.orNegative.typed(as: Milliseconds.self))
     )
 }
 

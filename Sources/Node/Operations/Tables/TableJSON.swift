@@ -27,7 +27,7 @@ extension TableReport {
         let numbers: [(String, Int64?)] = [
             ("version", progress.head?.number), ("committed_ms", progress.head?.time.rawValue),
             ("rows", totals.rows), ("error_rows", totals.errorRows), ("files", totals.files),
-            ("bytes", totals.bytes), ("lag", lag), ("overdue_ms", overdue),
+            ("bytes", totals.bytes), ("lag", lag), ("overdue_ms", overdue?.rawValue),
             ("gap_count", Int64(progress.gaps.count) &+ progress.omittedGaps),
         ]
         for (name, number) in numbers { members.append((name, .optional(number))) }

@@ -79,7 +79,7 @@ package struct UndoAPI: UndoBackend {
         let shown = isPaged ? page.select(visible) { _ in 0 } : visible
         let awaited = isBrief ? [] : await service.awaited(by: shown)
         return .object([
-            "retention_ms": .integer(service.retention), "complete": .bool(isComplete),
+            "retention_ms": .integer(service.retention.rawValue), "complete": .bool(isComplete),
             "total": .integer(visible.count), "acts": .array(shown.map { $0.json(for: rights) }),
             "waiting_for": .array(awaited.map { .wire($0) }),
             "rewinds_omitted": .bool(omitsRewinds),

@@ -17,7 +17,7 @@ struct UndoChange: Sendable {
 
     /// After this time the response lists what is still pending, and the cluster continues by
     /// itself.
-    private static let wait = Int64.seconds(3)
+    private static let wait = Nanoseconds.seconds(3)
 
     private let kind: Kind
     /// Never empty, and all for one topic or group; an undo has exactly one plan.

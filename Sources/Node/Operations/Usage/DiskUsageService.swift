@@ -27,9 +27,9 @@ package final class DiskUsageService: NodeCallHandler {
 
     private static let call = NodeCall(.diskUsage, request: .nothing, response: Reading.layout)
     /// A scan that takes longer goes on, and serves later requests.
-    private static let scanTimeout = Int64.seconds(2)
+    private static let scanTimeout = Nanoseconds.seconds(2)
     /// Shorter than the admin port's deadline, so that the other nodes' figures still arrive.
-    private static let callTimeout = Int64.seconds(3)
+    private static let callTimeout = Nanoseconds.seconds(3)
     /// A reading is reused for this many times as long as its scan took, which bounds the scans' cost.
     private static let reuseFactor: Int64 = 30
 

@@ -22,7 +22,7 @@ final class ReplicaAdmission: @unchecked Sendable {
     /// The refusal of a snapshot whose last attempt has failed too recently.
     struct BackingOff: Error {}
 
-    private static let maxBackoff = Int64.seconds(600)
+    private static let maxBackoff = Nanoseconds.seconds(600)
 
     private let loop: EventLoop
     private let localNode: LocalNode

@@ -10,7 +10,7 @@ final class SegmentFetch: @unchecked Sendable {
     typealias Found = Result<ReadBatches, any Error>
 
     /// The worker has other jobs too.
-    private static let longestPause = Int64.milliseconds(20)
+    private static let longestPause = Nanoseconds.milliseconds(20)
 
     let cold: ColdRead
     /// The position at which the read begins.
@@ -41,7 +41,7 @@ final class SegmentFetch: @unchecked Sendable {
             let step = BackgroundStep(beside: wal, clock: clock)
             found = Result { try cold.perform() }
             done.fire()
-            worker.pause(for: min(step.commitDelay, Self.longestPause))
+            worker.pause(for: min(step.commitDelay, Self.longestPause).rawValue)
         }
     }
 

@@ -37,7 +37,7 @@ package struct SkippedRead: Sendable {
     ) async {
         for read in reads where await read.hasUnmarkedNews(for: list, on: shard) {
             // A replica announces a new leader at the end of the turn in which it learns of it.
-            await shard.loop.sleep(nanoseconds: .milliseconds(1))
+            await shard.loop.sleep(for: .milliseconds(1))
             guard await read.hasUnmarkedNews(for: list, on: shard) else { continue }
             CoverageMark.changeNotFetched.hit(read.item.groupID)
         }

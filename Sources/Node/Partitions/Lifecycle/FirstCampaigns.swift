@@ -8,7 +8,7 @@ import RaftRuntime
 /// next one. Their votes then share WAL writes on every node, and the next topic waits for fewer
 /// writes.
 final class FirstCampaigns {
-    private static let pause = Int64.milliseconds(20)
+    private static let pause = Nanoseconds.milliseconds(20)
 
     private let loop: EventLoop
     private var due: [PartitionReplica] = []
@@ -26,17 +26,17 @@ final class FirstCampaigns {
         isPausing = !due.isEmpty
         due = []
         guard isPausing else { return }
-        _ = loop.schedule(after: Self.pause) { [weak self] in self?.campaign() }
+        _ = loop.schedule(in: Self.pause) { [weak self] in self?.campaign() }
     }
 
     /// Campaigns, and retries until there is a leader, since the other initial voters may not have
     /// started yet.
-    private func campaign(_ replica: PartitionReplica, after delay: Int64 = 0) {
+    private func campaign(_ replica: PartitionReplica, after delay: Nanoseconds = 0) {
         guard replica.info.leader == nil else { return }
         replica.campaign(asksFirst: delay > 0)
-        let next = delay == 0 ? Int64.milliseconds(10) : 2 * delay
+        let next = delay == 0 ? Nanoseconds.milliseconds(10) : 2 * delay
         guard next < .milliseconds(400) else { return }
-        _ = loop.schedule(after: next) { [weak self, weak replica] in
+        _ = loop.schedule(in: next) { [weak self, weak replica] in
             if let replica { self?.campaign(replica, after: next) }
         }
     }

@@ -59,7 +59,7 @@ struct PartitionOpener: Sendable {
                 do {
                     return try await read()
                 } catch let damage as SegmentDamage where damage.isReadError {
-                    await loop.sleep(nanoseconds: .seconds(1))
+                    await loop.sleep(for: .seconds(1))
                 }
             }
             return try await read()

@@ -49,7 +49,7 @@ struct ReferenceRecovery: Sendable {
         }
         var found = try await perform(scan)
         for _ in 0..<PartitionOpener.readRetries where found.isReadError {
-            await opener.loop.sleep(nanoseconds: .seconds(1))
+            await opener.loop.sleep(for: .seconds(1))
             found = try await perform(scan)
         }
         log.finishScan(found)

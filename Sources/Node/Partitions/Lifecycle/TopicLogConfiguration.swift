@@ -1,6 +1,7 @@
 import ClusterMetadata
 import KafkaProtocol
 import LogStorage
+import Platform
 import ServerDefaults
 
 extension EffectiveTopicConfiguration {
@@ -21,7 +22,7 @@ extension LogConfiguration {
     ) {
         let isKeptWhole = InternalTopic(rawValue: id.topic) != nil
         // While a shortened retention can be undone, it only hides records.
-        func limit(_ own: Int64, kept: Int64?) -> Int64 {
+        func limit<Limit: RetentionLimits.Bound>(_ own: Limit, kept: Limit?) -> Limit {
             let kept = kept ?? own
             return isKeptWhole || !topic.hasOwnRetention || min(own, kept) < 0 ? -1 : max(own, kept)
         }
@@ -36,7 +37,7 @@ extension LogConfiguration {
                 kept: topic.undo.retention?.milliseconds
             ),
             producerMilliseconds: localNode.dynamicValue(of: .producerExpiration).map {
-                Int64($0)
+                Milliseconds($0)
             } ?? expiry.producerMilliseconds
         )
         guard !isKeptWhole else { return }

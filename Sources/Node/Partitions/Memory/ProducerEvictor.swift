@@ -14,12 +14,12 @@ import RaftRuntime
 /// idle producers go first.
 struct ProducerEvictor {
     /// The time that producers get to retry after an outage, during which they only seemed idle.
-    private static let reconnectMilliseconds: Int64 = 30_000
+    private static let reconnectMilliseconds: Milliseconds = 30_000
 
     private let localNode: LocalNode
     private let memory: StateMemory
     private let expiry: ExpirySettings
-    private var idleMilliseconds: Int64
+    private var idleMilliseconds: Milliseconds
     private var nextRound = MonotonicTime.min
 
     init(_ localNode: LocalNode, memory: StateMemory, expiry: ExpirySettings) {
@@ -41,10 +41,10 @@ struct ProducerEvictor {
         idleMilliseconds = max(least, min(idleMilliseconds / 2, least * 16))
         // A round visits every producer and finds few at the lowest threshold, so those rounds run
         // less often.
-        nextRound = now + .milliseconds(max(500, idleMilliseconds > least ? 0 : least / 60))
+        nextRound = now + max(500, idleMilliseconds > least ? 0 : least / 60).inNanoseconds
         // Memory is short, so do not wait for a suspect system clock, which does not move `clock`.
         guard clock.measures(idleMilliseconds) else { return }
-        let settled = now - .milliseconds(min(least, Self.reconnectMilliseconds))
+        let settled = now - min(least, Self.reconnectMilliseconds).inNanoseconds
         for partition in partitions.sorted(by: { $0.groupID < $1.groupID })
         where partition.hasLeaderSince <= settled {
             evict(from: partition)

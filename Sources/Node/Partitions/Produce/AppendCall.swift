@@ -38,7 +38,7 @@ package final class AppendCall: ProduceWait, @unchecked Sendable {
         self.point = point
         self.verification = verification
         self.done = done
-        let timeout = Int64.milliseconds(Int64(max(0, timeoutMilliseconds)))
+        let timeout = Nanoseconds.milliseconds(Int64(max(0, timeoutMilliseconds)))
         reset(count: items.count, deadline: origin.clock.monotonic + timeout)
         guard shard.loop !== origin else { return appendItems() }
         origin.handOver(to: shard.loop) { self.appendItems() }

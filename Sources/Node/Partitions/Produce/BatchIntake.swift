@@ -212,8 +212,8 @@ extension RecordRules {
         // Field by field: a copy of the whole configuration costs more than checking a small batch.
         let maxBefore = max(0, partition.configuration.timestampBeforeMaxMilliseconds)
         let maxAfter = max(0, partition.configuration.timestampAfterMaxMilliseconds)
-        let before = now.rawValue.subtractingReportingOverflow(maxBefore)
-        let after = now.rawValue.addingReportingOverflow(maxAfter)
+        let before = now.rawValue.subtractingReportingOverflow(maxBefore.rawValue)
+        let after = now.rawValue.addingReportingOverflow(maxAfter.rawValue)
         let earliest = before.overflow ? .min : before.partialValue
         let latest = after.overflow ? .max : after.partialValue
         self.init(

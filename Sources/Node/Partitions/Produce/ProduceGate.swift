@@ -13,18 +13,18 @@ import WriteAheadLog
 /// later for the WAL's limit.
 package final class ProduceGate: ProduceAdmitting {
     /// Bounds of a wait at the limit; between them the request's own timeout applies.
-    static let waitLimits = ProduceWait.diskTimeout...Int64.seconds(120)
+    static let waitLimits = ProduceWait.diskTimeout...Nanoseconds.seconds(120)
     /// A standalone node cannot send clients elsewhere, so on a slow disk it is best to wait long.
-    package static let standaloneStallTimeout = Int64.seconds(30)
+    package static let standaloneStallTimeout = Nanoseconds.seconds(30)
     /// How soon a waiting produce notices any change other than a released WAL file.
-    private static let checkInterval = Int64.milliseconds(250)
-    private static let holdInterval = Int64.milliseconds(10)
+    private static let checkInterval = Nanoseconds.milliseconds(250)
+    private static let holdInterval = Nanoseconds.milliseconds(10)
 
     private let wal: GroupCommitWAL
     private let reclaimer: WALReclaimer
     private let flushes: FlushMeter
     private let budget: MemoryBudget
-    private let stallTimeout: Int64
+    private let stallTimeout: Nanoseconds
     private let pacer = Mutex(ProducePacer())
     /// The end of the hold for free space, on the monotonic clock; 0 while produces are not held.
     private let heldUntil = Atomic<Int64>(0)
@@ -36,7 +36,7 @@ package final class ProduceGate: ProduceAdmitting {
         reclaimer: WALReclaimer,
         flushes: FlushMeter,
         budget: MemoryBudget,
-        stallTimeout: Int64,
+        stallTimeout: Nanoseconds,
         metrics: MetricsRegistry
     ) {
         self.wal = wal
@@ -72,21 +72,21 @@ package final class ProduceGate: ProduceAdmitting {
     ) async -> Bool {
         defer { waits.record(loop.clock.monotonic - arrival) }
         while loop.clock.monotonic < MonotonicTime(heldUntil.load(ordering: .relaxed)) {
-            await loop.sleep(nanoseconds: Self.holdInterval)
+            await loop.sleep(for: Self.holdInterval)
         }
         if admission == .pace { await pace(bytes, on: loop) }
         guard admission == .wait else { return true }
-        let (limits, timeout) = (Self.waitLimits, Int64.milliseconds(Int64(timeoutMs())))
+        let (limits, timeout) = (Self.waitLimits, Nanoseconds.milliseconds(Int64(timeoutMs())))
         let deadline = arrival + min(max(timeout, limits.lowerBound), limits.upperBound)
         while true {
             // In this order, or a release between the two reads would be missed.
             let status = reclaimer.status
             guard admission == .wait else { return true }
             let left = deadline - loop.clock.monotonic
-            let isHopeless = status.stalledFor >= stallTimeout || budget.isStuck
+            let isHopeless = Nanoseconds(status.stalledFor) >= stallTimeout || budget.isStuck
             guard left > 0, !isHopeless, client?.hasEnded != true else { return false }
             let interval = min(left, Self.checkInterval)
-            await reclaimer.waitForRelease(after: status, atMost: interval, on: loop)
+            await reclaimer.waitForRelease(after: status, atMost: interval.rawValue, on: loop)
         }
     }
 
@@ -95,19 +95,21 @@ package final class ProduceGate: ProduceAdmitting {
         let cost = ProducePacer.cost(
             ofBytes: bytes,
             in: (wal.totalBytes, wal.liveBytes, wal.fileBytes),
-            expectedWait: status.expectedWait,
+            expectedWait: Nanoseconds(status.expectedWait),
             flushedPerSecond: flushes.bytesPerSecond(at: now)
         )
         let delay = pacer.withLock { $0.reserve(cost, oldestFile: status.oldestFile, at: now) }
-        if delay > 0 { await reclaimer.waitForRelease(after: status, atMost: delay, on: loop) }
+        if delay > 0 {
+            await reclaimer.waitForRelease(after: status, atMost: delay.rawValue, on: loop)
+        }
     }
 }
 
 /// Paces the produces of all connections, so that the WAL's free space lasts until the next release.
 struct ProducePacer {
-    static let maxDelay = Int64.seconds(1)
+    static let maxDelay = Nanoseconds.seconds(1)
     /// Shorter delays are not worth a timer; they add up until they are.
-    static let minDelay = Int64.milliseconds(2)
+    static let minDelay = Nanoseconds.milliseconds(2)
 
     private var nextStart = MonotonicTime.min
     private var oldestFile: UInt64 = 0
@@ -121,22 +123,27 @@ struct ProducePacer {
     static func cost(
         ofBytes bytes: Int,
         in wal: (totalBytes: Int, liveBytes: Int, fileBytes: Int),
-        expectedWait: Int64,
+        expectedWait: Nanoseconds,
         flushedPerSecond: Double
-    ) -> Int64 {
+    ) -> Nanoseconds {
         let free = wal.totalBytes - wal.liveBytes
         // With this floor a WAL that cannot be reclaimed reaches its limit, where stuck entries are
         // moved and health reports it.
         let share = Double(bytes) / Double(max(free, wal.totalBytes / 16) / 2)
-        let untilRelease = min(share, 1) * Double(expectedWait)
+        let untilRelease = min(share, 1) * Double(expectedWait.rawValue)
         // The WAL reaches its limit as it begins the last file but one.
         let perFlushedByte = Double(free - 2 * wal.fileBytes) / Double(wal.totalBytes / 6)
         let rate = flushedPerSecond * perFlushedByte
-        return Int64(rate > 0 ? min(untilRelease, Double(bytes) * 1e9 / rate) : untilRelease)
+        let wait = rate > 0 ? min(untilRelease, Double(bytes) * 1e9 / rate) : untilRelease
+        return Nanoseconds(Int64(wait))
     }
 
     /// Reserves the next `cost` nanoseconds, and returns the delay until they begin.
-    mutating func reserve(_ cost: Int64, oldestFile: UInt64, at now: MonotonicTime) -> Int64 {
+    mutating func reserve(
+        _ cost: Nanoseconds,
+        oldestFile: UInt64,
+        at now: MonotonicTime
+    ) -> Nanoseconds {
         // The release of a WAL file has woken every produce that held a reservation.
         if oldestFile > self.oldestFile { (self.oldestFile, nextStart) = (oldestFile, now) }
         let delay = min(max(nextStart, now) - now, Self.maxDelay)

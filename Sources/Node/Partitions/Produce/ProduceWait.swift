@@ -9,7 +9,7 @@ import Platform
 /// are handed over.
 package class ProduceWait {
     /// Added to the deadline of a batch that waits for this node's own disk and for no other replica.
-    static let diskTimeout = Int64.seconds(5)
+    static let diskTimeout = Nanoseconds.seconds(5)
 
     package private(set) var results: [AppendResult] = []
     private var remaining = 1

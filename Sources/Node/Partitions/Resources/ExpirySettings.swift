@@ -5,9 +5,9 @@ import ServerDefaults
 /// When a node looks for expired records and producers.
 package struct ExpirySettings: Sendable {
     /// The interval between retention checks.
-    package let retentionNanoseconds: Int64
+    package let retentionNanoseconds: Nanoseconds
     /// How long an idle idempotent producer is remembered.
-    let producerMilliseconds: Int64
+    let producerMilliseconds: Milliseconds
 }
 
 extension ExpirySettings {
@@ -17,7 +17,7 @@ extension ExpirySettings {
             options.retentionCheckMilliseconds,
             options.producerCheckMilliseconds ?? .max
         )
-        retentionNanoseconds = .milliseconds(max(100, interval))
+        retentionNanoseconds = max(100, interval).inNanoseconds
         producerMilliseconds = options.producerExpirationMilliseconds
     }
 }

@@ -12,14 +12,14 @@ import WriteAheadLog
 /// after one sync, not two.
 struct DirectWritePolicy {
     /// The period in which the partitions that write directly are counted.
-    private static let window = Int64.seconds(1)
+    private static let window = Nanoseconds.seconds(1)
 
     /// The disk counts as busy once writing the entries offered in one period would take an eighth
     /// of the period.
-    private static let loadPeriod = Int64.milliseconds(100)
+    private static let loadPeriod = Nanoseconds.milliseconds(100)
     /// How long the disk then counts as busy; the first direct write also carries the batches that
     /// went to the WAL.
-    private static let busyTime = Int64.seconds(5)
+    private static let busyTime = Nanoseconds.seconds(5)
 
     let limits: DirectWriteLimits
     private let loops: Int
@@ -36,9 +36,10 @@ struct DirectWritePolicy {
 
     /// Counts an offer towards the load; a loop has an equal share of the disk.
     mutating func count(_ offer: EntryOffer, costs: DiskCosts, now: MonotonicTime) {
-        let period = now.rawValue / Self.loadPeriod
+        let period = now.rawValue / Self.loadPeriod.rawValue
         load = (period, offer.bytes + (period == load.period ? load.bytes : 0))
-        let share = costs.bytesPerSecond / Int(Int64.seconds(1) / Self.loadPeriod) / loops
+        let share =
+            costs.bytesPerSecond / Int(Nanoseconds.seconds(1).divided(by: Self.loadPeriod)) / loops
         if load.bytes >= share / 8 || offer.bytes >= threshold(for: costs) {
             busyUntil = now + Self.busyTime
         }
@@ -60,16 +61,16 @@ struct DirectWritePolicy {
 
     /// Counts a partition that begins a direct write; `previous` is when its last one began.
     mutating func countWrite(now: MonotonicTime, previous: MonotonicTime?) {
-        let window = now.rawValue / Self.window
+        let window = now.rawValue / Self.window.rawValue
         if window != currentWindow {
             previousWriters = window == currentWindow + 1 ? currentWriters : 0
             (currentWindow, currentWriters) = (window, 0)
         }
-        if previous.map({ $0.rawValue / Self.window }) != window { currentWriters += 1 }
+        if previous.map({ $0.rawValue / Self.window.rawValue }) != window { currentWriters += 1 }
     }
 
     private func recentWriters(now: MonotonicTime) -> Int {
-        switch now.rawValue / Self.window - currentWindow {
+        switch now.rawValue / Self.window.rawValue - currentWindow {
         case 0: max(currentWriters, previousWriters)
         case 1: currentWriters
         default: 0

@@ -31,17 +31,17 @@ final class DirectWriter: @unchecked Sendable {
         let write: DirectWrite
     }
 
-    private static let gatherInterval = Int64.milliseconds(1)
+    private static let gatherInterval = Nanoseconds.milliseconds(1)
     /// How long direct writes pause after a write found too little free space.
-    private static let lowSpacePause = Int64.seconds(1)
+    private static let lowSpacePause = Nanoseconds.seconds(1)
     /// The longest wait in the queue while the worker makes progress.
     ///
     /// It is long because on a saturated disk, writing the bytes twice would only add to the wait.
-    private static let queueTimeout = Int64.seconds(2)
-    private static let queueCheckInterval = Int64.milliseconds(50)
+    private static let queueTimeout = Nanoseconds.seconds(2)
+    private static let queueCheckInterval = Nanoseconds.milliseconds(50)
     /// Bytes beyond the checkpoint block retention, compaction and repair of their segment, so they
     /// are flushed after this time.
-    static let holdTimeout = Int64.seconds(5)
+    static let holdTimeout = Nanoseconds.seconds(5)
 
     private let loop: EventLoop
     private let scheduler: StorageScheduler
@@ -187,7 +187,7 @@ final class DirectWriter: @unchecked Sendable {
 
     private func planQueueCheck() {
         guard queueTimer == nil, !queue.isEmpty else { return }
-        queueTimer = loop.schedule(after: Self.queueCheckInterval) { [weak self] in
+        queueTimer = loop.schedule(in: Self.queueCheckInterval) { [weak self] in
             self?.checkQueue()
         }
     }
@@ -231,7 +231,7 @@ final class DirectWriter: @unchecked Sendable {
     private func beginRounds() {
         while beginRound() {}
         guard !queue.isEmpty, gatherTimer == nil else { return }
-        gatherTimer = loop.schedule(after: Self.gatherInterval) { [weak self] in
+        gatherTimer = loop.schedule(in: Self.gatherInterval) { [weak self] in
             self?.gatherTimer = nil
             self?.beginWrites()
         }

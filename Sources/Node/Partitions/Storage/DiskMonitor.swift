@@ -15,7 +15,7 @@ package final class DiskMonitor {
     /// How long the WAL may release no file before it counts as stuck.
     ///
     /// A partition that cannot be started or read holds its WAL files forever.
-    package static let stuckTimeout = Int64.seconds(10)
+    package static let stuckTimeout = Nanoseconds.seconds(10)
     /// Checks come every 100 ms while the disk is full.
     private static let checksBeforeRefusing = 10
 

@@ -6,7 +6,7 @@ import Platform
 /// run it.
 package final class FirstCheck: @unchecked Sendable {
     // Unchecked: confined to its loop.
-    private static let longestDelay = Int64.seconds(30)
+    private static let longestDelay = Nanoseconds.seconds(30)
 
     private var isScheduled = false
 
@@ -15,13 +15,13 @@ package final class FirstCheck: @unchecked Sendable {
     /// Schedules the check; calls that come before it has run share it.
     package func schedule(
         on loop: EventLoop,
-        interval: Int64,
+        interval: Nanoseconds,
         _ check: @escaping @Sendable () -> Void
     ) {
         loop.preconditionInEventLoop()
         guard !isScheduled else { return }
         isScheduled = true
-        _ = loop.schedule(after: min(interval / 8, Self.longestDelay)) { [self] in
+        _ = loop.schedule(in: min(interval / 8, Self.longestDelay)) { [self] in
             isScheduled = false
             check()
         }

@@ -13,7 +13,7 @@ package final class FlushMeter: Sendable {
         var updatedAt: MonotonicTime = 0
 
         func decayed(until now: MonotonicTime) -> Double {
-            bytesPerSecond / (1 + Double(max(0, now - updatedAt)) / 1e9 / windowSeconds)
+            bytesPerSecond / (1 + max(0, now - updatedAt).fractionalSeconds / windowSeconds)
         }
     }
 

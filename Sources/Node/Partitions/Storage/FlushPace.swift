@@ -11,7 +11,7 @@ import WriteAheadLog
 enum FlushPace {
     case slow, steady, full
 
-    private static let longestPause = Int64.milliseconds(250)
+    private static let longestPause = Nanoseconds.milliseconds(250)
 
     /// The shares are those of the WAL's limit that is in use, and of the cache that is unflushed.
     ///
@@ -45,7 +45,7 @@ enum FlushPace {
     /// batches that arrive meanwhile.
     var mostRounds: Int { self == .slow ? 1 : 2 }
 
-    func pause(afterDelayingCommitsBy delay: Int64) -> Int64 {
+    func pause(afterDelayingCommitsBy delay: Nanoseconds) -> Nanoseconds {
         self == .slow ? min(DiskBudget.yieldFactor * delay, Self.longestPause) : 0
     }
 }

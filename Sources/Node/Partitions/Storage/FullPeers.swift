@@ -10,7 +10,7 @@ import RaftRuntime
 /// their reserves.
 final class FullPeers: @unchecked Sendable {
     // Unchecked: confined to the shard's loop.
-    private static let interval = Int64.seconds(1)
+    private static let interval = Nanoseconds.seconds(1)
 
     /// `nil` until the peers have been asked since this node became full.
     private(set) var nodes: Set<NodeID>?

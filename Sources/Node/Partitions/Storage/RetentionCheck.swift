@@ -69,8 +69,13 @@ extension EffectiveTopicConfiguration {
     /// A negative value means no limit.
     private var retentionLimits: [Int64] {
         let (time, bytes) = (retentionMilliseconds, retentionBytes)
-        let kept: [Int64] = [undo.retention?.milliseconds ?? time, undo.retention?.bytes ?? bytes]
-        let own: [Int64] = [ownRetention?.milliseconds ?? time, ownRetention?.bytes ?? bytes]
-        return [time, bytes, tiering.localMilliseconds, tiering.localBytes] + kept + own
+        let times: [Milliseconds] = [
+            time, tiering.localMilliseconds, undo.retention?.milliseconds ?? time,
+            ownRetention?.milliseconds ?? time,
+        ]
+        let sizes: [Int64] = [
+            bytes, tiering.localBytes, undo.retention?.bytes ?? bytes, ownRetention?.bytes ?? bytes,
+        ]
+        return times.map(\.rawValue) + sizes
     }
 }

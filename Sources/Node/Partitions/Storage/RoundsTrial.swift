@@ -17,10 +17,10 @@ struct RoundsTrial {
     }
 
     /// Rounds reach their rate only after they have written the batches that went through the WAL.
-    private static let shortestInterval = Int64.seconds(4)
-    private static let longestInterval = Int64.seconds(256)
+    private static let shortestInterval = Nanoseconds.seconds(4)
+    private static let longestInterval = Nanoseconds.seconds(256)
     /// A dip of the WAL's rate that is shorter does not count.
-    private static let dipTime = Int64.seconds(1)
+    private static let dipTime = Nanoseconds.seconds(1)
 
     private var stage = Stage.untried
     /// How long the winner goes on before the other is tried, since a change costs some writing.

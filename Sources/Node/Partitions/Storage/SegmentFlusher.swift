@@ -30,8 +30,8 @@ package final class SegmentFlusher: @unchecked Sendable {
     /// Commits report added memory in steps of this size, because all loops share the node's
     /// counter.
     private static let reportBytes = 64 << 10
-    private static let firstRetry = Int64.milliseconds(100)
-    private static let lastRetry = Int64.seconds(2)
+    private static let firstRetry = Nanoseconds.milliseconds(100)
+    private static let lastRetry = Nanoseconds.seconds(2)
 
     private enum Scope {
         case everything
@@ -248,7 +248,7 @@ package final class SegmentFlusher: @unchecked Sendable {
     package func flushAndWait(_ partition: Partition) async { await flushAndWait([partition]) }
 
     /// Flushes several partitions in order, and skips the remaining ones when the time is up.
-    func flushAndWait(_ partitions: [Partition], within nanoseconds: Int64 = .max) async {
+    func flushAndWait(_ partitions: [Partition], within nanoseconds: Nanoseconds = .max) async {
         loop.preconditionInEventLoop()
         guard nanoseconds > 0 else { return }
         let wanted = partitions.compactMap { entries[$0.groupID] }
@@ -261,7 +261,7 @@ package final class SegmentFlusher: @unchecked Sendable {
         }
         var timer: LoopTimer?
         if nanoseconds < .max {
-            timer = loop.schedule(after: nanoseconds) { [weak self] in
+            timer = loop.schedule(in: nanoseconds) { [weak self] in
                 for entry in wanted { self?.withdrawRequest(entry) }
             }
         }
@@ -356,9 +356,9 @@ package final class SegmentFlusher: @unchecked Sendable {
         }
     }
 
-    private func pause(for nanoseconds: Int64) {
+    private func pause(for nanoseconds: Nanoseconds) {
         guard nanoseconds > 0, pauseTimer == nil else { return }
-        pauseTimer = loop.schedule(after: nanoseconds) { [weak self] in
+        pauseTimer = loop.schedule(in: nanoseconds) { [weak self] in
             self?.pauseTimer = nil
             self?.planRounds()
         }
@@ -449,7 +449,7 @@ package final class SegmentFlusher: @unchecked Sendable {
         }
     }
 
-    private func finish(_ entry: Entry, _ result: FlushResult, _ duration: Int64) {
+    private func finish(_ entry: Entry, _ result: FlushResult, _ duration: Nanoseconds) {
         for signal in entry.waitingInRound { signal.fire() }
         entry.waitingInRound = []
         var failure: FileError?
@@ -508,7 +508,7 @@ package final class SegmentFlusher: @unchecked Sendable {
 
     // MARK: Failures
 
-    private func fail(_ entry: Entry, _ error: FileError, _ duration: Int64) {
+    private func fail(_ entry: Entry, _ error: FileError, _ duration: Nanoseconds) {
         limiter.limited { suppressed in
             localNode.log.error(
                 "a partition could not be written to its segments; it is tried again",
@@ -539,9 +539,9 @@ package final class SegmentFlusher: @unchecked Sendable {
         entry.retryDelay = min(2 * entry.retryDelay, Self.lastRetry)
     }
 
-    private func backOff(_ entry: Entry, _ delay: Int64) {
+    private func backOff(_ entry: Entry, _ delay: Nanoseconds) {
         enter(.backingOff, entry)
-        _ = loop.schedule(after: delay) { [weak self] in
+        _ = loop.schedule(in: delay) { [weak self] in
             guard let self, entry.state == .backingOff else { return }
             let removes = isDiskFull && entry.partition.log.hasRetiredSegments
             enter(.queued(removes ? .retiredSegments : .everything), entry)

@@ -3,7 +3,7 @@ import Platform
 
 /// Releases the spare segment files of one loop's partitions when they expire or space is short.
 struct SpareSweep {
-    private static let interval = Int64.milliseconds(500)
+    private static let interval = Nanoseconds.milliseconds(500)
 
     private var due = MonotonicTime.min
 

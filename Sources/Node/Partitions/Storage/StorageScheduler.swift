@@ -27,9 +27,9 @@ package final class StorageScheduler: @unchecked Sendable {
     private typealias Step = @Sendable () -> (bytes: Int, completion: @Sendable () -> Void)
 
     /// A worker that completes no flush and no direct write for this long is stalled.
-    static let stallTimeout = Int64.milliseconds(250)
+    static let stallTimeout = Nanoseconds.milliseconds(250)
     /// How long a step yields to flushes that keep the worker busy.
-    private static let flushPrecedence = Int64.milliseconds(100)
+    private static let flushPrecedence = Nanoseconds.milliseconds(100)
 
     private let loop: EventLoop
     private let worker: SegmentWorker
@@ -140,7 +140,7 @@ package final class StorageScheduler: @unchecked Sendable {
             budget.delay(now: loop.clock.monotonic),
             flushRounds < FlushPace.full.mostRounds && takesDirectWrite ? 0 : Self.flushPrecedence
         )
-        _ = loop.schedule(after: delay) { [weak self] in self?.runNextStep() }
+        _ = loop.schedule(in: delay) { [weak self] in self?.runNextStep() }
     }
 
     private func runNextStep() {
@@ -181,14 +181,14 @@ package final class DiskBudget: Sendable {
         self.bytesPerSecond = bytesPerSecond
     }
 
-    func delay(now: MonotonicTime) -> Int64 { max(0, paidUntil.withLock { $0 } - now) }
+    func delay(now: MonotonicTime) -> Nanoseconds { max(0, paidUntil.withLock { $0 } - now) }
 
     /// Charges a step for its bytes, for the commits that it has delayed, and for at least twice its
     /// duration, because decompression moves few bytes.
     func charge(_ bytes: Int, for step: BackgroundStep) {
-        let transfer = Int64(Double(bytes) / Double(bytesPerSecond) * 1e9)
+        let transfer = Nanoseconds(Int64(Double(bytes) / Double(bytesPerSecond) * 1e9))
         let duration = step.duration
         let cost = max(transfer, duration + max(duration, Self.yieldFactor * step.commitDelay))
-        paidUntil.withLock { $0 = max($0, MonotonicTime(step.began)) + cost }
+        paidUntil.withLock { $0 = max($0, step.began) + cost }
     }
 }

@@ -28,15 +28,15 @@ struct WriteRoundPolicy {
         /// None is, and the last one has left some of them out; their requests may need nothing else.
         case leftOut
         /// No round has been under way for that long.
-        case forBytes(nanoseconds: Int64, walBacklog: Int64)
+        case forBytes(nanoseconds: Nanoseconds, walBacklog: Nanoseconds)
     }
 
     /// A cloud volume makes up for a pause of about this length.
-    private static let shortGather = Int64.milliseconds(15)
+    private static let shortGather = Nanoseconds.milliseconds(15)
     /// Writes that are so small that the disk's operations are the limit are worth a longer wait.
-    private static let longGather = Int64.milliseconds(50)
+    private static let longGather = Nanoseconds.milliseconds(50)
     /// So is any time for which the WAL's queue still keeps the disk busy, up to this limit.
-    private static let longestGather = Int64.milliseconds(250)
+    private static let longestGather = Nanoseconds.milliseconds(250)
 
     private let leastBytes: Int
     private let largeBytes: Int

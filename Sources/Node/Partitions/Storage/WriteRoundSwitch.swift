@@ -12,8 +12,8 @@ import WriteAheadLog
 package final class WriteRoundSwitch: Sendable {
     /// The nanoseconds in which a loop had a round under way, and in which it had none.
     struct Times {
-        var writing: Int64 = 0
-        var idle: Int64 = 0
+        var writing: Nanoseconds = 0
+        var idle: Nanoseconds = 0
     }
 
     /// Sums over the rounds that have ended since `began`.
@@ -49,7 +49,7 @@ package final class WriteRoundSwitch: Sendable {
     private struct State {
         var position = Position.off(until: .min)
         /// The pause after the next attempt that is no faster than the WAL.
-        var pause = Int64.seconds(1)
+        var pause = Nanoseconds.seconds(1)
         /// How long rounds continue on a mostly idle disk.
         ///
         /// It grows if they are needed again soon: burst credit makes a volume seem idle.
@@ -59,12 +59,12 @@ package final class WriteRoundSwitch: Sendable {
         var trial = RoundsTrial()
     }
 
-    private static let period = Int64.milliseconds(500)
-    private static let longestPause = Int64.seconds(8)
-    private static let shortestIdleTimeout = Int64.seconds(2)
-    private static let longestIdleTimeout = Int64.seconds(64)
+    private static let period = Nanoseconds.milliseconds(500)
+    private static let longestPause = Nanoseconds.seconds(8)
+    private static let shortestIdleTimeout = Nanoseconds.seconds(2)
+    private static let longestIdleTimeout = Nanoseconds.seconds(64)
     /// The WAL has carried a load once it has also met that load's flushes.
-    private static let walTrial = Int64.seconds(20)
+    private static let walTrial = Nanoseconds.seconds(20)
 
     private let limits: DirectWriteLimits.Rounds
     private let state = Mutex(State())
@@ -73,8 +73,9 @@ package final class WriteRoundSwitch: Sendable {
     package init(_ limits: DirectWriteLimits.Rounds) { self.limits = limits }
 
     /// False if rounds are off and stay so; it takes no lock.
-    func mayBeOn(backlogNanoseconds: Int64) -> Bool {
-        isSwitchedOn.load(ordering: .relaxed) || backlogNanoseconds >= limits.backlogNanoseconds
+    func mayBeOn(backlogNanoseconds: Nanoseconds) -> Bool {
+        isSwitchedOn.load(ordering: .relaxed)
+            || backlogNanoseconds >= Nanoseconds(limits.backlogNanoseconds)
     }
 
     /// Whether that queue in front of the WAL shows that the disk is the limit.
@@ -123,7 +124,7 @@ package final class WriteRoundSwitch: Sendable {
         guard length >= Self.period, rounds.period.bytes > 0 || state.roundsUnderWay == 0 else {
             return
         }
-        let rate = Int(Double(rounds.period.bytes) * 1e9 / Double(length))
+        let rate = Int(Double(rounds.period.bytes) * 1e9 / Double(length.rawValue))
         // With its flushes, the WAL carries at most half of the peak.
         if rate > rounds.peakBytesPerSecond * 2 / 5 {
             let isBusy = 3 * rounds.period.times.writing >= 2 * rounds.period.times.idle
@@ -174,7 +175,7 @@ package final class WriteRoundSwitch: Sendable {
             guard case .on(var rounds) = state.position else { return }
             rounds.period.bytes += bytes
             rounds.period.queuedByteNanoseconds +=
-                Double(queuedBytes) * Double(times.writing + times.idle)
+                Double(queuedBytes) * Double((times.writing + times.idle).rawValue)
             rounds.period.times.writing += times.writing
             rounds.period.times.idle += times.idle
             state.position = .on(rounds)

@@ -32,7 +32,7 @@ struct WriteRounds {
     mutating func followSwitch(now: MonotonicTime) -> Bool {
         let (wal, node, wereOn) = (dataDisk.wal, writing.writeRounds, areOn)
         areOn =
-            node.mayBeOn(backlogNanoseconds: wal.backlogNanoseconds)
+            node.mayBeOn(backlogNanoseconds: Nanoseconds(wal.backlogNanoseconds))
             && node.update(wal.backlog, pressure: wal.pressure, now: now)
         guard areOn != wereOn else { return false }
         (policy.expectedBytes, hasLeftOut) = (.max, false)
@@ -41,19 +41,24 @@ struct WriteRounds {
     }
 
     /// For how long partitions that have been queued `since` then have had the disk to themselves.
-    func wait(since: MonotonicTime, now: MonotonicTime) -> Int64 { now - max(since, changedAt) }
+    func wait(since: MonotonicTime, now: MonotonicTime) -> Nanoseconds {
+        now - max(since, changedAt)
+    }
 
     /// The way of each candidate; `nil` if they wait for more bytes, or for other rounds.
     mutating func gather(
         _ candidates: [WriteRoundPolicy.Candidate],
-        after waited: Int64
+        after waited: Nanoseconds
     ) -> [WriteRoundPolicy.Choice]? {
         let wait: WriteRoundPolicy.Wait =
             underWay > 0
             ? .behindRounds
             : hasLeftOut
                 ? .leftOut
-                : .forBytes(nanoseconds: waited, walBacklog: dataDisk.wal.backlogNanoseconds)
+                : .forBytes(
+                    nanoseconds: waited,
+                    walBacklog: Nanoseconds(dataDisk.wal.backlogNanoseconds)
+                )
         guard let choices = policy.choose(among: candidates, wait) else { return nil }
         hasLeftOut = choices.contains(.laterRound)
         return choices

@@ -20,7 +20,7 @@ struct SnapshotWithheld: Error {}
 final class TrimmedLeaders: PartitionObserver {
     /// If all replicas respond for this long and none takes over, none can do so without a
     /// snapshot.
-    fileprivate static let handoverTimeout = Int64.seconds(20)
+    fileprivate static let handoverTimeout = Nanoseconds.seconds(20)
 
     private let loop: EventLoop
 
@@ -48,10 +48,10 @@ final class TrimmedLeaders: PartitionObserver {
         guard partition.log.trimmed != nil, let term = partition.electedTerm else { return }
         let shard = partition.events.shard
         Task(executorPreference: loop) { [loop] in
-            var pause = Int64.milliseconds(100)
+            var pause = Nanoseconds.milliseconds(100)
             var since = loop.clock.monotonic
             while await shard.compareStarts(of: partition, in: term, allRespondSince: &since) {
-                await loop.sleep(nanoseconds: pause)
+                await loop.sleep(for: pause)
                 pause = min(2 * pause, .seconds(2))
             }
         }
@@ -80,7 +80,7 @@ extension PartitionShard {
                 + " retention. The node's log names any other such partitions"
         )
         conditions.set(kind, to: warning)
-        _ = loop.schedule(after: .seconds(86_400)) {
+        _ = loop.schedule(in: .seconds(86_400)) {
             if conditions.all.contains(warning) { conditions.set(kind, to: nil) }
         }
     }

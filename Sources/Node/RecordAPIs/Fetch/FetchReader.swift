@@ -265,28 +265,28 @@ struct FetchReader {
             await readOnce(watching)
             // Pause, so that the records are not read again after every commit.
             if !isEnough && round.recordBytes > 0 {
-                await client.loop.sleep(nanoseconds: Self.pause)
+                await client.loop.sleep(for: Self.pause)
             }
         }
     }
 
     /// The memory of a partition's result, plus that of its read or its part of the response.
     private static let bytesPerResult = 512
-    private static let pause = Int64.milliseconds(5)
+    private static let pause = Nanoseconds.milliseconds(5)
     /// Delays a response with only a gap batch until after the client's own deadline.
     ///
     /// A client rounds its wait down. Before its deadline, kafka-go takes such a batch to mean
     /// offset 1.
-    private static let gapDelay = Int64.milliseconds(2)
+    private static let gapDelay = Nanoseconds.milliseconds(2)
     /// After this time a waiting fetch checks again whether the node needs its memory.
-    private static let longestWait = Int64.seconds(1)
+    private static let longestWait = Nanoseconds.seconds(1)
     /// After this long without memory, a fetch responds without records, whatever its own timeout.
     ///
     /// A client that has stopped reading does not fetch again, and so leaves the queue to active
     /// clients.
-    private static let memoryTimeout = Int64.milliseconds(500)
+    private static let memoryTimeout = Nanoseconds.milliseconds(500)
 
-    private func waitForMemory(atMost nanoseconds: Int64) async {
+    private func waitForMemory(atMost nanoseconds: Nanoseconds) async {
         let signal = Signal()
         charge.pool.notify(signal)
         await client.wait(for: signal, atMost: nanoseconds)

@@ -33,7 +33,7 @@ package actor FetchSessions: LoopActor {
     private var sessions: [Int32: FetchSession] = [:]
     private var generator: SeededGenerator
     /// When the cache is full, a session that was unused for this long is evicted for a new one.
-    private static let evictableAfter = Int64.seconds(120)
+    private static let evictableAfter = Nanoseconds.seconds(120)
     /// The limit on partitions in all sessions; beyond it, clients send full requests without a
     /// session.
     private let maxPartitions: Int

@@ -22,7 +22,7 @@ final class FetchTimeout {
         if let scheduled, scheduled.due <= deadline { return }
         scheduled?.timer.cancel()
         let delay = max(0, deadline - loop.clock.monotonic)
-        scheduled = (loop.schedule(after: delay) { [weak self] in self?.check() }, deadline)
+        scheduled = (loop.schedule(in: delay) { [weak self] in self?.check() }, deadline)
     }
 
     func stop() { deadline = nil }

@@ -16,8 +16,8 @@ struct Referrals {
     ///
     /// It exceeds the five minutes for which librdkafka may stay with a follower that has no
     /// records for it.
-    static let memory = Int64.seconds(360)
-    static let stay = Int64.seconds(300)
+    static let memory = Nanoseconds.seconds(360)
+    static let stay = Nanoseconds.seconds(300)
     private static let most = 10_000
 
     private var referrals: [UInt64: Referral] = [:]

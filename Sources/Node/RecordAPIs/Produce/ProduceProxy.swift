@@ -35,7 +35,7 @@ package actor ProduceProxy: LoopActor {
 
     /// The extra time to wait beyond the client's timeout, since the leader may be about to report
     /// a timeout itself.
-    private static let grace = Int64.milliseconds(250)
+    private static let grace = Nanoseconds.milliseconds(250)
 
     nonisolated let limits: Limits
     package nonisolated let loop: EventLoop
@@ -82,7 +82,7 @@ package actor ProduceProxy: LoopActor {
                     + "the limit is \(limits.callBytes)"
             )
         }
-        let timeout = Int64.milliseconds(Int64(max(0, request.timeoutMs)))
+        let timeout = Nanoseconds.milliseconds(Int64(max(0, request.timeoutMs)))
         let deadline = loop.clock.monotonic + timeout
         return await forward(payload, to: node, until: deadline)
     }
@@ -99,7 +99,7 @@ package actor ProduceProxy: LoopActor {
             lane.waiting.append(entry)
             send(in: lane, to: node)
             guard entry.state == .waiting else { return }
-            entry.timer = loop.schedule(after: deadline - loop.clock.monotonic) {
+            entry.timer = loop.schedule(in: deadline - loop.clock.monotonic) {
                 entry.end(
                     .failed(.requestTimedOut, "timed out in the queue for node \(node), the leader")
                 )

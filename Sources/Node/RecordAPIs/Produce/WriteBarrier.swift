@@ -13,8 +13,8 @@ import Security
 /// super users bypass them.
 package final class WriteBarrier: Sendable {
     /// A super user who has produced within this time may do so again.
-    private static let superUserTime = Int64.seconds(1)
-    private static let timeout = Int64.milliseconds(250)
+    private static let superUserTime = Nanoseconds.seconds(1)
+    private static let timeout = Nanoseconds.milliseconds(250)
 
     private let cache: MetadataCache
     /// One counter per loop, by loop index.
@@ -64,7 +64,7 @@ package final class WriteBarrier: Sendable {
         let deadline = shard.loop.clock.monotonic + Self.timeout
         while !holds() {
             guard shard.loop.clock.monotonic < deadline else { return false }
-            await shard.loop.sleep(nanoseconds: .milliseconds(2))
+            await shard.loop.sleep(for: .milliseconds(2))
         }
         return true
     }

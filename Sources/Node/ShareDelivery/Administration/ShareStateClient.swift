@@ -15,7 +15,7 @@ import RaftRuntime
 package final class ShareStateClient: Sendable {
     /// Keeps a call and its response far below the limit of payloads.
     static let maxPartitionsPerCall = 4_096
-    private static let timeout = Int64.seconds(5)
+    private static let timeout = Nanoseconds.seconds(5)
 
     private let local: ShareStateServer
     private let localNode: LocalNode

@@ -38,7 +38,11 @@ extension ShareStateChange.Action: BinaryCodable {
         Case(3, { .start(.offset($0)) }) {
             if case .start(.offset(let offset)) = $0 { offset } else { nil }
         },
-        Case(4, { .start(.duration(milliseconds: $0)) }, as: Int64.layout.nonNegative) {
+        Case(
+            4,
+            { .start(.duration(milliseconds: $0)) },
+            as: Int64.layout.nonNegative.typed(as: Milliseconds.self)
+        ) {
             if case .start(.duration(let milliseconds)) = $0 { milliseconds } else { nil }
         },
         Case(5, Self.restore, as: progress) {

@@ -62,7 +62,7 @@ struct ShareStateServer: NodeCallHandler {
     /// The limit for the states in one response; further ones are reported by their start offsets
     /// alone.
     private static let maxProgressBytes = 4 << 20
-    private static let searchTimeout = Int64.seconds(4)
+    private static let searchTimeout = Nanoseconds.seconds(4)
 
     let shards: [ShareShard]
     let metadata: MetadataService
@@ -238,7 +238,7 @@ struct ShareStateServer: NodeCallHandler {
             let found = await context.shard?.offset(
                 of: partition.id,
                 group: partition.groupID,
-                .time(max(clock.wall.rawValue, milliseconds) - milliseconds),
+                .time(max(clock.wall.rawValue, milliseconds.rawValue) - milliseconds.rawValue),
                 clientEpoch: -1,
                 until: clock.monotonic + searchTimeout
             )

@@ -9,7 +9,7 @@ import Platform
 struct StartRefusal {
     static let maxGroupsPerPartition = 1_000
     /// The group's coordinator asks again every second, for as long as the group wants to start.
-    private static let lifetime = Int64.seconds(10)
+    private static let lifetime = Nanoseconds.seconds(10)
 
     private let message: String
     private let expiry: MonotonicTime

@@ -16,11 +16,11 @@ package final class ArchiveHold: Sendable {
         return expiries.withLock { $0.values.contains { $0 > now } }
     }
 
-    package func begin(_ id: UInt64, milliseconds: Int64) {
+    package func begin(_ id: UInt64, milliseconds: Milliseconds) {
         let now = clock.monotonic
         expiries.withLock {
             $0 = $0.filter { $0.value > now }
-            $0[id] = now + .milliseconds(milliseconds)
+            $0[id] = now + milliseconds.inNanoseconds
         }
     }
 

@@ -15,7 +15,7 @@ enum DeadLetterIncident: CaseIterable, Sendable {
 
 /// Counts the incidents of a node, and shows the last of each kind in the health for an hour.
 final class DeadLetterIncidents: Sendable {
-    private static let shownFor = Int64.seconds(3_600)
+    private static let shownFor = Nanoseconds.seconds(3_600)
 
     private let conditions: NodeConditions
     private let log: Logger
@@ -61,14 +61,14 @@ final class DeadLetterIncidents: Sendable {
 
     private func expire(_ incident: DeadLetterIncident, on loop: EventLoop) {
         let now = loop.clock.monotonic
-        let remaining: Int64? = ends.withLock {
+        let remaining: Nanoseconds? = ends.withLock {
             if let end = $0[incident], end > now { return end - now }
             $0[incident] = nil
             conditions.set("dead_letter.\(incident)", to: nil)
             return nil
         }
         guard let remaining else { return }
-        _ = loop.schedule(after: remaining) { [weak self, unowned loop] in
+        _ = loop.schedule(in: remaining) { [weak self, unowned loop] in
             self?.expire(incident, on: loop)
         }
     }

@@ -135,7 +135,7 @@ final class DeadLetterSink: NodeCallHandler {
         if leader == leaders.nodeID {
             error = await append(batch, toGroup: groupID)
         } else if let leader {
-            let timeout = Int64.milliseconds(Int64(Self.timeoutMilliseconds) + 500)
+            let timeout = Nanoseconds.milliseconds(Int64(Self.timeoutMilliseconds) + 500)
             let response = try? await localNode.calls()?.send(
                 Self.call,
                 (groupID, batch),

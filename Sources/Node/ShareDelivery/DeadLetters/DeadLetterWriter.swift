@@ -20,11 +20,11 @@ final class DeadLetterWriter: @unchecked Sendable {
     // Unchecked: confined to the partition's loop.
     private static let rangesPerRound = 4_096
     private static let readBytes = 1 << 20
-    private static let retryInterval = Int64.milliseconds(200)
+    private static let retryInterval = Nanoseconds.milliseconds(200)
     private static let maxPreserved = 1_024
-    private static let holdInterval = Int64.milliseconds(10)
+    private static let holdInterval = Nanoseconds.milliseconds(10)
     /// Longer than an election or a leadership move takes.
-    private static let reportedAfter = Int64.seconds(5)
+    private static let reportedAfter = Nanoseconds.seconds(5)
 
     private enum State {
         case idle
@@ -101,7 +101,7 @@ final class DeadLetterWriter: @unchecked Sendable {
                 state = .retrying(since: since, error: error)
                 // Each attempt may read and build a whole round.
                 await context.loop.sleep(
-                    nanoseconds: (stallReason == nil ? 1 : 5) * Self.retryInterval
+                    for: (stallReason == nil ? 1 : 5) * Self.retryInterval
                 )
             }
         }
@@ -151,7 +151,7 @@ final class DeadLetterWriter: @unchecked Sendable {
         let settled = try await write(ranges, format, to: target, through: sink)
         while context.archiveHold.isHeld {
             CoverageMark.deadLettersHeld.hit()
-            await context.loop.sleep(nanoseconds: Self.holdInterval)
+            await context.loop.sleep(for: Self.holdInterval)
         }
         return settled
     }

@@ -7,7 +7,7 @@ import Platform
 struct LeadershipCheck {
     /// Bounds how stale a confirmation can be after a long wait for records, or a pause of the
     /// process.
-    private static let validity = Int64.milliseconds(100)
+    private static let validity = Nanoseconds.milliseconds(100)
 
     private var began = MonotonicTime.min
     private var validUntil = MonotonicTime.min

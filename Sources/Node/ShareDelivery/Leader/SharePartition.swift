@@ -25,12 +25,12 @@ final class SharePartition: @unchecked Sendable {
         case retired
     }
 
-    private static let idleAfter = Int64.seconds(5)
-    private static let retryInterval = Int64.milliseconds(100)
+    private static let idleAfter = Nanoseconds.seconds(5)
+    private static let retryInterval = Nanoseconds.milliseconds(100)
     /// Each timeout scans the window.
     ///
     /// The longest one bounds the effect of a step of the wall clock.
-    private static let timeoutMilliseconds: ClosedRange<Int64> = 10...1_000
+    private static let timeoutMilliseconds: ClosedRange<Milliseconds> = 10...1_000
 
     let group: String
     let partition: Partition
@@ -228,7 +228,7 @@ final class SharePartition: @unchecked Sendable {
     func readAhead(to end: Offset) async {
         read()
         for _ in 0..<20 where isReading && queue.reader.cursor < end {
-            await context.loop.sleep(nanoseconds: .milliseconds(5))
+            await context.loop.sleep(for: .milliseconds(5))
         }
     }
 
@@ -364,7 +364,7 @@ final class SharePartition: @unchecked Sendable {
             if await self.partition.confirmsLead() {
                 self.leadership.confirmed(byRoundFrom: start, now: self.clock)
             } else {
-                await self.context.loop.sleep(nanoseconds: Self.retryInterval)
+                await self.context.loop.sleep(for: Self.retryInterval)
             }
             self.isConfirming = false
             self.proceed()
@@ -378,7 +378,7 @@ final class SharePartition: @unchecked Sendable {
         let delay = min(max(timeout, limits.lowerBound), limits.upperBound)
         guard now.monotonic + delay < timer?.due ?? .max else { return }
         timer?.timer.cancel()
-        let scheduled = context.loop.schedule(after: .milliseconds(delay)) { [weak self] in
+        let scheduled = context.loop.schedule(in: delay.inNanoseconds) { [weak self] in
             guard let self else { return }
             timer = nil
             refresh()
@@ -399,7 +399,7 @@ final class SharePartition: @unchecked Sendable {
         isReading = true
         Task(executorPreference: context.loop) {
             if !(await self.admitRecords(at: offsets)) {
-                await self.context.loop.sleep(nanoseconds: Self.retryInterval)
+                await self.context.loop.sleep(for: Self.retryInterval)
             }
             self.isReading = false
             self.refresh()

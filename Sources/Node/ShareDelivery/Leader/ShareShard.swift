@@ -8,7 +8,7 @@ import Platform
 
 /// Share delivery for the partitions of one event loop.
 package actor ShareShard: LoopActor {
-    private static let maintenanceInterval = Int64.seconds(2)
+    private static let maintenanceInterval = Nanoseconds.seconds(2)
 
     package nonisolated let loop: EventLoop
     nonisolated let context: ShareContext
@@ -142,7 +142,7 @@ package actor ShareShard: LoopActor {
             reportIssues()
             await sample()
             if isLast, led.isEmpty { break }
-            await loop.sleep(nanoseconds: Self.maintenanceInterval)
+            await loop.sleep(for: Self.maintenanceInterval)
         } while true
         isMaintaining = false
     }

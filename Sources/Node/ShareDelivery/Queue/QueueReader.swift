@@ -29,8 +29,8 @@ struct QueueReader {
         static let deferForKey = deferUntil(.max)
     }
 
-    /// A record that is due within this many milliseconds is kept in memory.
-    private static let horizon: Int64 = 10_000
+    /// A record that is due within this time is kept in memory.
+    private static let horizon: Milliseconds = 10_000
     /// Bounds a turn, whatever a batch that cannot be decoded claims.
     private static let maxRecordsPerRead = 2 * RecordIndex.maxEntries
 

@@ -10,7 +10,7 @@ import Platform
 /// Every other change of a record is a ``ShareUpdate``, and takes effect once it is committed.
 struct ShareQueue {
     /// Milliseconds by which the clock may step back before the waits are checked again.
-    private static let maxUnnoticedStep: Int64 = 250
+    private static let maxUnnoticedStep: Milliseconds = 250
 
     var configuration: ShareGroupConfiguration {
         didSet {
@@ -303,7 +303,7 @@ struct ShareQueue {
     }
 
     /// Milliseconds until ``advance(to:)`` may have something to do, or a deferred record is due.
-    func timeout(from now: ClockReading) -> Int64? {
+    func timeout(from now: ClockReading) -> Milliseconds? {
         let time = max(0, now.clusterTime)
         guard window.waitingCount > 0 || !reader.deferred.isEmpty else {
             return window.lockedCount > 0 ? window.earliest.monotonic - now.monotonic : nil
@@ -327,7 +327,7 @@ struct ShareQueue {
     private mutating func followClock(_ now: ClockReading) {
         let lead = now.clusterTime.rawValue - now.monotonic.rawValue
         clockLead = max(clockLead, lead)
-        if lead < clockLead - Self.maxUnnoticedStep {
+        if lead < clockLead - Self.maxUnnoticedStep.rawValue {
             clockLead = lead
             if configuration.deliveryDelayMs > 0 || configuration.retryBackoffMs > 0 {
                 isReviewDue = true

@@ -18,11 +18,11 @@ struct WaitRules {
     }
 
     /// Clocks that differ by less than this, and a quarter of the maximum, cause no correction.
-    private static let longestTolerance: Int64 = 1_000
+    private static let longestTolerance: Milliseconds = 1_000
 
-    private let delay: Int64
-    private let backoff: Int64
-    private let maxBackoff: Int64
+    private let delay: Milliseconds
+    private let backoff: Milliseconds
+    private let maxBackoff: Milliseconds
     /// From feature level 4 on.
     private let corrects: Bool
 
@@ -36,7 +36,7 @@ struct WaitRules {
     /// 0 without a back-off.
     func endOfBackoff(after deliveries: Int16, now: ClusterTime) -> ClusterTime {
         guard backoff > 0 else { return 0 }
-        let doublings = min(Int(deliveries) - 1, backoff.leadingZeroBitCount - 2)
+        let doublings = min(Int(deliveries) - 1, backoff.rawValue.leadingZeroBitCount - 2)
         // The clock's reading is rounded down.
         return now + 1 + min(backoff << doublings, maxBackoff)
     }
@@ -50,7 +50,8 @@ struct WaitRules {
         now: ClusterTime
     ) -> Wait {
         let isDelayed = deliveries == 0 && committed == 0 && delay > 0
-        let bounded = isDelayed ? ClusterTime(min(timestamp, .max - delay) + delay) : committed
+        let bounded =
+            isDelayed ? ClusterTime(min(timestamp, .max - delay.rawValue)) + delay : committed
         let limit = deliveries == 0 ? delay : maxBackoff
         let latest = now + 1 + limit
         guard corrects, bounded > max(header, latest + min(limit / 4, Self.longestTolerance)) else {

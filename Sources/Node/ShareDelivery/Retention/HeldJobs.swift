@@ -15,7 +15,7 @@ struct RemovalDemand {
     private let clock: ClusterClock
     private let now: ClusterTime
     /// The limits that delete for the whole partition; -1 is none.
-    private var limits: [(bytes: Int64, milliseconds: Int64)]
+    private var limits: [(bytes: Int64, milliseconds: Milliseconds)]
     /// The end of the prefix that `limits` would remove.
     private(set) var retention: Offset = 0
     /// Like ``retention``, but including this node's own limits, which trim a follower.
@@ -50,7 +50,7 @@ struct RemovalDemand {
     ///
     /// Size limits and compaction have no age of their own, so for them the time counts from the
     /// record's timestamp.
-    func overdue(by milliseconds: Int64, compaction: Offset) -> Offset {
+    func overdue(by milliseconds: Milliseconds, compaction: Offset) -> Offset {
         let old = start(-1, milliseconds)
         let compacted = min(compaction, old)
         var end = compacted > CompactionState(log.sections).upTo ? compacted : 0
@@ -67,7 +67,7 @@ struct RemovalDemand {
     }
 
     /// Nothing expires by age while the clock is in doubt.
-    private func start(_ bytes: Int64, _ milliseconds: Int64) -> Offset {
+    private func start(_ bytes: Int64, _ milliseconds: Milliseconds) -> Offset {
         let age = milliseconds >= 0 && clock.mayExpire(after: milliseconds) ? milliseconds : -1
         return log.unheldStart(retainingBytes: bytes, milliseconds: age, now: now)
     }

@@ -22,12 +22,12 @@ import RaftRuntime
 /// disk, wait for the metadata's leader to confirm the settings that they follow from.
 final class HoldMonitor: @unchecked Sendable {
     // Unchecked: confined to the shard's loop.
-    private static let urgentInterval = Int64.seconds(1)
-    private static let calmInterval = Int64.seconds(10)
+    private static let urgentInterval = Nanoseconds.seconds(1)
+    private static let calmInterval = Nanoseconds.seconds(10)
     /// Longer than the acts that can be undone take to yield.
-    private static let fullDiskTimeout = Int64.seconds(5)
+    private static let fullDiskTimeout = Nanoseconds.seconds(5)
     /// A partition whose letters make no progress for this long no longer delays the others.
-    private static let stallTimeout = Int64.seconds(10)
+    private static let stallTimeout = Nanoseconds.seconds(10)
 
     private enum State {
         case idle
@@ -91,7 +91,7 @@ final class HoldMonitor: @unchecked Sendable {
         context.shard?.onLoop { $0.applyRetention(to: partition) }
     }
 
-    private func scheduleCheck(after delay: Int64) {
+    private func scheduleCheck(after delay: Nanoseconds) {
         context.loop.preconditionInEventLoop()
         switch state {
         case .stopped: return
@@ -100,7 +100,7 @@ final class HoldMonitor: @unchecked Sendable {
         case .waiting(let timer, _): timer.cancel()
         case .idle: break
         }
-        let timer = context.loop.schedule(after: delay) { [weak self] in self?.beginCheck() }
+        let timer = context.loop.schedule(in: delay) { [weak self] in self?.beginCheck() }
         state = .waiting(timer, due: now + delay)
     }
 

@@ -9,9 +9,9 @@ enum HoldPolicy: Equatable {
     /// The group has Kafka's defaults.
     case nothing
     /// At the bound, each replica gives the jobs up.
-    case untilBound(extensionMs: Int64)
+    case untilBound(extensionMs: Milliseconds)
     /// At the bound, the leader makes dead letters of them; only that commit ends the hold.
-    case untilLetter(extensionMs: Int64)
+    case untilLetter(extensionMs: Milliseconds)
 
     init(_ configuration: ShareGroupConfiguration) {
         let milliseconds = configuration.retentionExtensionMs
@@ -23,7 +23,7 @@ enum HoldPolicy: Equatable {
         }
     }
 
-    var extensionMs: Int64? {
+    var extensionMs: Milliseconds? {
         switch self {
         case .nothing: nil
         case .untilBound(let milliseconds), .untilLetter(let milliseconds): milliseconds

@@ -28,7 +28,7 @@ struct SpaceShortageCall: NodeCallHandler {
 
     private static let call = NodeCall(.spaceShortage, request: Request.layout, response: .nothing)
     /// How long the leader acts on one call.
-    static let lifetime = Int64.seconds(5)
+    static let lifetime = Nanoseconds.seconds(5)
 
     /// By event loop.
     let shards: [QueueRetention]

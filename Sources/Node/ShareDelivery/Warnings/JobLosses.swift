@@ -40,7 +40,7 @@ package struct JobLosses: PartitionState, Equatable {
     package static var tag: UInt16 { 101 }
     package static var outlivesRecords: Bool { true }
     /// A loss that lies further in the future was dated by a wrong clock.
-    private static let maxSkewMilliseconds: Int64 = 3_600_000
+    private static let maxSkewMilliseconds: Milliseconds = 3_600_000
 
     private var groups: [String: Loss] = [:]
 

@@ -22,7 +22,7 @@ final class QueueMonitor: Sendable {
         /// ``SharePartitionSummary/expired``; `nil` on a mirror, whose jobs are its source's.
         let expired: Int64?
         /// The milliseconds since that count last grew, if ``JobLosses`` has them.
-        var age: Int64?
+        var age: Milliseconds?
     }
 
     private struct Key: Hashable {
@@ -49,9 +49,9 @@ final class QueueMonitor: Sendable {
     }
 
     private static let maxListed = 10
-    private static let lossShownFor = Int64.seconds(86_400)
+    private static let lossShownFor = Nanoseconds.seconds(86_400)
     /// Below feature level 5, a new leader does not know how old a loss is.
-    private static let earlierLossShownFor = Int64.seconds(3_600)
+    private static let earlierLossShownFor = Nanoseconds.seconds(3_600)
 
     private let inspector: QueueInspector
     private let conditions: NodeConditions
@@ -96,7 +96,7 @@ final class QueueMonitor: Sendable {
             var until = count > last.count ? now + lossShownFor : last.shownUntil
             if let age = reading.age {
                 until =
-                    now + lossShownFor - .milliseconds(min(age, lossShownFor / .milliseconds(1)))
+                    now + lossShownFor - min(age, lossShownFor.inMilliseconds).inNanoseconds
             }
             losses[key] = Loss(count: count, shownUntil: until)
         }

@@ -14,7 +14,7 @@ import Platform
 /// Use it on the first event loop.
 final class TableLogs: LongCallHandler {
     static let readBytes = 1 << 20
-    private static let timeout = Int64.seconds(10)
+    private static let timeout = Nanoseconds.seconds(10)
     private static let response = [LogReading?].layout
 
     private let cluster: ClusterState

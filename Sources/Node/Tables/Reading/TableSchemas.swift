@@ -11,7 +11,7 @@ import TableRows
 /// Only a registry that is current can say that a schema does not exist; otherwise the table waits.
 struct TableSchemas {
     /// How long a mirror of `_schemas` may take to copy a schema after the first record that names it.
-    private static let mirrorDelay = Int64.seconds(60)
+    private static let mirrorDelay = Nanoseconds.seconds(60)
 
     private let registry: RegistryService
     /// The ends of the partitions when an unknown schema was first met on a mirror, and that time.

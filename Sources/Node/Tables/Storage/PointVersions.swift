@@ -17,7 +17,7 @@ final class PointVersions {
     }
 
     /// The tables of one sweep share a listing; an old one only keeps more files.
-    private static let listingLifetime = Int64.seconds(5)
+    private static let listingLifetime = Nanoseconds.seconds(5)
 
     private let bucket: Bucket
     private let cluster: ClusterState
@@ -53,7 +53,7 @@ final class PointVersions {
 
     /// A cluster that was restored beside this one counts for as long as it takes points.
     private func isAbandoned(_ id: RecoveryPointID, at time: ClusterTime) -> Bool {
-        let timeout = bucket.ownership.inactivityTimeout / .milliseconds(1)
+        let timeout = bucket.ownership.inactivityTimeout.inMilliseconds
         return isOfSuccessor(id) && time < cluster.localNode.clusterClock.now - timeout
     }
 

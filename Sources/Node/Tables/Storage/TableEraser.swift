@@ -20,14 +20,14 @@ package final class TableEraser: NodeCallHandler, @unchecked Sendable {
         request: [String].layout,
         response: Bool.layout
     )
-    private static let timeout = Int64.seconds(2)
-    private static let purgeInterval = Int64.milliseconds(400)
-    private static let interval = Int64.seconds(10)
+    private static let timeout = Nanoseconds.seconds(2)
+    private static let purgeInterval = Nanoseconds.milliseconds(400)
+    private static let interval = Nanoseconds.seconds(10)
 
     let stores: TableStores
     let points: PointVersions?
     private let cluster: ClusterState
-    private let graceMilliseconds: Int64
+    private let graceMilliseconds: Milliseconds
     /// The tables that this node's writers are using, each as often as it is used.
     private var inUse: [String] = []
     private var attempts: [String: (time: MonotonicTime, obstacle: String?)] = [:]

@@ -10,7 +10,7 @@ import Platform
 package final class TableStores: @unchecked Sendable {
     // Unchecked: confined to the first event loop.
     private static let prefix = DirectoryLayout.tablesName + "/"
-    private static let fileTimeoutMilliseconds = 30_000
+    private static let fileTimeoutMilliseconds: Milliseconds = 30_000
 
     let bucket: Bucket?
     private let bucketURL: String

@@ -100,7 +100,7 @@ extension TableProgress {
     }
 
     /// Makes `version` the head, and remembers a few heads of the last `grace` milliseconds.
-    mutating func advance(to version: TableVersion, grace: Int64) {
+    mutating func advance(to version: TableVersion, grace: Milliseconds) {
         if let head, earlierHeads.last.map({ head.time - $0.time >= grace / 6 }) ?? true {
             earlierHeads.append(head)
         }

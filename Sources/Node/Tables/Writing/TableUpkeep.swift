@@ -62,22 +62,26 @@ struct TableUpkeep {
     }
 
     /// Drops files that are older than the retention, and later the snapshots that still name them.
-    func expire(_ table: inout OpenTable, retainingFor milliseconds: Int64) async throws -> Outcome
-    {
+    func expire(
+        _ table: inout OpenTable,
+        retainingFor milliseconds: Milliseconds
+    ) async throws -> Outcome {
         guard node.clock.mayExpire(after: milliseconds) else { return .nothingDue }
         let now = node.clock.now.rawValue
         var (draft, changed) = (table.draft(), 0)
-        for entry in Upkeep.manifests(of: table.contents, before: now - milliseconds)
+        for entry in Upkeep.manifests(of: table.contents, before: now - milliseconds.rawValue)
         where changed < Self.manifestsPerVersion {
             let manifest = try await table.manifest(entry)
-            let expired = Upkeep.files(of: manifest, before: now - milliseconds)
+            let expired = Upkeep.files(of: manifest, before: now - milliseconds.rawValue)
             guard !expired.isEmpty else { continue }
             draft = await changing(draft, of: table) {
                 $0.rewrite(entry, manifest, removing: expired)
             }
             changed += 1
         }
-        let outdated = table.contents.metadata.snapshots(outdatedBy: now - rules.graceMilliseconds)
+        let outdated = table.contents.metadata.snapshots(
+            outdatedBy: now - rules.graceMilliseconds.rawValue
+        )
         guard changed > 0 || outdated > 0 else { return .nothingDue }
         try await table.commit(draft, as: changed > 0 ? .delete : .replace)
         return .committed

@@ -13,9 +13,9 @@ import Platform
 /// which node. A deposed writer is harmless: the controller refuses its commit, and its files are orphans.
 final class TableWriter: @unchecked Sendable {
     // Unchecked: confined to the first event loop.
-    private static let longestBackoff = Int64.seconds(5)
+    private static let longestBackoff = Nanoseconds.seconds(5)
     /// A new table waits this long for partitions without a leader, to learn where their logs start.
-    private static let creationTimeout = Int64.seconds(30)
+    private static let creationTimeout = Nanoseconds.seconds(30)
 
     let topicID: KafkaUUID
     private(set) var status: WriterStatus
@@ -24,7 +24,7 @@ final class TableWriter: @unchecked Sendable {
     private var appender: TableAppender
     private let began: MonotonicTime
     private var isRunning = false
-    private var lastAppend: (time: MonotonicTime, took: Int64)?
+    private var lastAppend: (time: MonotonicTime, took: Nanoseconds)?
     private var lastExpiry: MonotonicTime?
     /// The size of the turn that pending merges need; a new writer checks for some.
     private var merges: TableMemory.Size? = .small
@@ -40,7 +40,7 @@ final class TableWriter: @unchecked Sendable {
         status = WriterStatus(at: began)
         let head = node.image.tables.live(of: topicID)?.progress.head
         let age = head.map { min(max(0, node.clock.now - $0.time), 1 << 40) } ?? 0
-        status.completeAt = began - .milliseconds(age)
+        status.completeAt = began - age.inNanoseconds
     }
 
     /// Begins a round or a sweep if one is due.
@@ -69,7 +69,7 @@ final class TableWriter: @unchecked Sendable {
     /// A round begins early enough to end within the target.
     private func isAppendDue(_ settings: TableSettings) -> Bool {
         guard let lastAppend else { return true }
-        let lag = Int64.milliseconds(settings.lagMilliseconds)
+        let lag = settings.lagMilliseconds.inNanoseconds
         return node.now - lastAppend.time >= lag - min(lastAppend.took, lag / 2) - TableService.tick
             / 2
     }
@@ -228,10 +228,10 @@ final class TableWriter: @unchecked Sendable {
         return failure
     }
 
-    private func isExpiryDue(retaining milliseconds: Int64) -> Bool {
+    private func isExpiryDue(retaining milliseconds: Milliseconds) -> Bool {
         let interval = min(
             node.options.sweepInterval,
-            .milliseconds(min(milliseconds / 4, 1 << 32))
+            min(milliseconds / 4, 1 << 32).inNanoseconds
         )
         return lastExpiry.map { node.now - $0 >= interval } ?? true
     }

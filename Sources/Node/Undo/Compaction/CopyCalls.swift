@@ -15,7 +15,7 @@ final class CopyCalls: NodeCallHandler {
         request: CopyCall.layout,
         response: CopyReport.layout
     )
-    private static let timeout = Int64.seconds(10)
+    private static let timeout = Nanoseconds.seconds(10)
 
     /// The shards keep them alive.
     private struct Member: Sendable {

@@ -22,7 +22,7 @@ final class CopyGate: CompactionGate, PartitionObserver, @unchecked Sendable {
         var end: Offset { copies.map { ends[$0] ?? 0 }.min() ?? .max }
     }
 
-    private static let intervals = Int64.milliseconds(50)...Int64.seconds(2)
+    private static let intervals = Nanoseconds.milliseconds(50)...Nanoseconds.seconds(2)
 
     private let loop: EventLoop
     private let calls: CopyCalls
@@ -77,7 +77,7 @@ final class CopyGate: CompactionGate, PartitionObserver, @unchecked Sendable {
                 known.ends[copy] = max(known.ends[copy] ?? 0, report?.end ?? 0)
             }
             guard known.end < known.wanted else { return }
-            await loop.sleep(nanoseconds: interval)
+            await loop.sleep(for: interval)
             interval = min(2 * interval, Self.intervals.upperBound)
         }
     }

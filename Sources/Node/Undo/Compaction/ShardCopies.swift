@@ -16,7 +16,7 @@ final class ShardCopies: PartitionObserver, @unchecked Sendable {
     private static let readBytes = 1 << 20
     /// How many copies take a step at the same time.
     private static let maxRunning = 4
-    private static let retryInterval = Int64.milliseconds(250)
+    private static let retryInterval = Nanoseconds.milliseconds(250)
 
     let loop: EventLoop
     private weak var shard: PartitionShard?
@@ -135,7 +135,7 @@ final class ShardCopies: PartitionObserver, @unchecked Sendable {
             } catch {
                 // An election explains the first few failures.
                 if failures >= 20 { warn(of: partition, error, in: shard.localNode) }
-                _ = loop.schedule(after: Self.retryInterval) { [weak self] in
+                _ = loop.schedule(in: Self.retryInterval) { [weak self] in
                     self?.enqueue(copy, failures: failures + 1)
                 }
             }

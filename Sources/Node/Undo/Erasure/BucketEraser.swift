@@ -149,7 +149,7 @@ actor BucketEraser: LoopActor {
                 )
             }
         } catch {
-            let interval = Int64.milliseconds(storage.settings.recoveryIntervalMilliseconds)
+            let interval = storage.settings.recoveryIntervalMilliseconds.inNanoseconds
             let backoff = min(.seconds(1) << min(3 * pass.failures, 20), interval)
             pass.failures += 1
             pass.retryAt = loop.clock.monotonic + backoff

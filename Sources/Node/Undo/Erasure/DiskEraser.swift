@@ -15,7 +15,7 @@ import WriteAheadLog
 /// It stores nothing: after a restart it begins again, and finds less to do.
 actor DiskEraser: LoopActor {
     /// How long a request waits for its steps.
-    private static let responseTime = Int64.milliseconds(500)
+    private static let responseTime = Nanoseconds.milliseconds(500)
 
     nonisolated let loop: EventLoop
     private let node: ErasedNode
@@ -48,7 +48,7 @@ actor DiskEraser: LoopActor {
         let deadline = loop.clock.monotonic + Self.responseTime
         for (erasure, ids) in begun {
             while await erasure.isStepping, loop.clock.monotonic < deadline {
-                await loop.sleep(nanoseconds: .milliseconds(20))
+                await loop.sleep(for: .milliseconds(20))
             }
             remarks.add(await erasure.awaited.map { "\(node.name): \($0)" }, for: ids)
         }

@@ -23,7 +23,7 @@ package protocol TableErasure: Sendable {
 package struct Eraser: NodeCallHandler {
     /// Each case of the request has its own type of response.
     private static let call = NodeCall(.erase, request: EraseRequest.layout, response: .rest)
-    private static let callTimeout = Int64.seconds(2)
+    private static let callTimeout = Nanoseconds.seconds(2)
 
     private let cluster: ClusterState
     private let maintenance: [ShardMaintenance]
@@ -204,7 +204,7 @@ package struct Eraser: NodeCallHandler {
     private func ask(
         _ node: NodeID,
         _ request: EraseRequest,
-        within timeout: Int64
+        within timeout: Nanoseconds
     ) async -> ByteSlice? {
         guard node != cluster.nodeID else { return await respond(to: request) }
         guard cluster.isLive(node) else { return nil }

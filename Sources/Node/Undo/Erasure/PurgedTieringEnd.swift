@@ -2,6 +2,7 @@ import ClusterMetadata
 import KafkaWire
 import LogStorage
 import NodeCore
+import Platform
 
 /// The deletion that the purge of an end of tiering awaits.
 ///
@@ -23,7 +24,7 @@ struct PurgedTieringEnd: Sendable {
             }
             kept = RetentionLimits(
                 bytes: limit("local.retention.bytes"),
-                milliseconds: limit("local.retention.ms")
+                milliseconds: Milliseconds(limit("local.retention.ms"))
             )
         }
         guard let start = log.remote.start,

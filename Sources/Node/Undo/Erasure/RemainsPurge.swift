@@ -18,7 +18,7 @@ package struct RemainsPurge: Sendable {
         package var basis: String { "\(targets)" }
     }
 
-    private static let pollInterval = Int64.milliseconds(20)
+    private static let pollInterval = Nanoseconds.milliseconds(20)
 
     private let cluster: ClusterState
     private let parts: UndoParts
@@ -119,7 +119,7 @@ package struct RemainsPurge: Sendable {
     }
 
     /// Waits up to `timeout` nanoseconds until the purges of these acts have ended.
-    package func wait(for ids: [Int64], within timeout: Int64) async -> UndoProgress {
+    package func wait(for ids: [Int64], within timeout: Nanoseconds) async -> UndoProgress {
         let deadline = cluster.loop.clock.monotonic + timeout
         while case let undo = cluster.image.undo,
             ids.contains(where: { $0 >= undo.nextID || undo[$0] != nil })
@@ -128,7 +128,7 @@ package struct RemainsPurge: Sendable {
                 let awaited = await parts.eraser.erase(ids.compactMap { undo[$0] })
                 return .pending(awaited.isEmpty ? ["the metadata's leader"] : awaited)
             }
-            await cluster.loop.sleep(nanoseconds: Self.pollInterval)
+            await cluster.loop.sleep(for: Self.pollInterval)
         }
         return .done
     }

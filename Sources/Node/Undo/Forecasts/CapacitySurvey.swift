@@ -40,7 +40,7 @@ struct CapacitySurvey: NodeCallHandler {
         request: Request.layout,
         response: Capacity.layout
     )
-    private static let timeout = Int64.seconds(3)
+    private static let timeout = Nanoseconds.seconds(3)
 
     let cluster: ClusterState
     let groups: GroupService

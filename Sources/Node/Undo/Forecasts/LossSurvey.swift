@@ -41,7 +41,7 @@ struct LossSurvey: NodeCallHandler {
     )
     private static let maxPartitionsPerCall = 1_024
     /// Retention is often shortened during an outage, so a plan must not wait long for a leader.
-    private static let timeout = Int64.seconds(2)
+    private static let timeout = Nanoseconds.seconds(2)
 
     let cluster: ClusterState
 
@@ -128,7 +128,7 @@ struct LossSurvey: NodeCallHandler {
             let found = await shard.offset(
                 of: partition.id,
                 group: query.group,
-                .time(max(0, shard.localNode.clusterClock.now.rawValue - age)),
+                .time(max(0, shard.localNode.clusterClock.now - age).rawValue),
                 clientEpoch: -1,
                 until: deadline
             )

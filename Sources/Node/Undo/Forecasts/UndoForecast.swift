@@ -44,8 +44,7 @@ package struct UndoForecast: Sendable {
     /// Why not even the subjects are known.
     var failure: String?
     let time: ClusterTime
-    /// In milliseconds.
-    var retention: Int64
+    var retention: Milliseconds
 
     /// `nil` if the change makes no act, and deletes nothing for the whole cluster.
     package var worst: Outcome? { failure.map { .unknown($0) } ?? outcomes.map(\.outcome).max() }
@@ -118,7 +117,7 @@ package struct UndoForecast: Sendable {
     }
 
     private func text(of outcome: Outcome, for names: String) -> String {
-        let period = ConfigUnits.spoken(milliseconds: retention)
+        let period = ConfigUnits.spoken(retention)
         switch outcome {
         case .kept: return "\(names.isEmpty ? "It" : "The rest") can be undone for \(period)."
         case .atRisk(let reason): return "Do not count on an undo\(names): \(reason)."

@@ -10,7 +10,7 @@ import Platform
 /// The deletion has taken the topic from its link, but its logs still refuse other writers.
 package final class FormerMirrors: PartitionObserver, @unchecked Sendable {
     // Unchecked: confined to the shard's loop.
-    private static let retryInterval = Int64.milliseconds(500)
+    private static let retryInterval = Nanoseconds.milliseconds(500)
 
     private let loop: EventLoop
     private weak var metadata: (any MetadataStore & AnyObject)?
@@ -42,7 +42,7 @@ package final class FormerMirrors: PartitionObserver, @unchecked Sendable {
         Task(executorPreference: loop) { [self] in
             while isLeftBehind(partition), let metadata {
                 if !(await promote(partition, metadata)) {
-                    await loop.sleep(nanoseconds: Self.retryInterval)
+                    await loop.sleep(for: Self.retryInterval)
                 }
             }
             promoting.remove(ObjectIdentifier(partition))

@@ -18,7 +18,7 @@ package actor PositionSaver: LoopActor, PositionSaving {
     }
 
     private static let maxPartitionsPerRound = 4_096
-    private static let imageTimeout = Int64.seconds(2)
+    private static let imageTimeout = Nanoseconds.seconds(2)
 
     package nonisolated let loop: EventLoop
     private let cluster: ClusterState

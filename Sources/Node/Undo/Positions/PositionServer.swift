@@ -27,9 +27,9 @@ struct PositionServer: NodeCallHandler {
             .ignoringTrailingBytes
     )
     /// How long to wait for this node's image to catch up with the caller's.
-    private static let imageTimeout = Int64.seconds(2)
+    private static let imageTimeout = Nanoseconds.seconds(2)
     /// Above the default interval of heartbeats in every protocol.
-    private static let noticeTimeout = Int64.seconds(6)
+    private static let noticeTimeout = Nanoseconds.seconds(6)
     /// The size limit for the acts in one response, which has the latest acts of each coordinator.
     private static let maxListBytes = 4 << 20
     /// Per coordinator, so that an undo does not delay the commits of other groups for long.
@@ -196,7 +196,7 @@ struct PositionServer: NodeCallHandler {
         while cluster.loop.clock.monotonic < deadline,
             await leader.read({ groups.allSatisfy(GroupRewind($0).haveMembersNoticed) }) == false
         {
-            await cluster.loop.sleep(nanoseconds: .milliseconds(50))
+            await cluster.loop.sleep(for: .milliseconds(50))
         }
     }
 

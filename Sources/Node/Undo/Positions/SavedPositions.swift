@@ -65,10 +65,10 @@ struct GroupUndo: Sendable {
 
 /// The positions that the group coordinators have saved, for groups' acts and for deleted topics.
 package final class SavedPositions: Sendable {
-    private static let readTimeout = Int64.seconds(8)
-    private static let saveTimeout = Int64.seconds(3)
+    private static let readTimeout = Nanoseconds.seconds(8)
+    private static let saveTimeout = Nanoseconds.seconds(3)
     /// A share group's undo waits 15 s for the leaders of its partitions.
-    private static let undoTimeout = Int64.seconds(25)
+    private static let undoTimeout = Nanoseconds.seconds(25)
 
     private let cluster: ClusterState
     private let server: PositionServer
@@ -197,7 +197,7 @@ package final class SavedPositions: Sendable {
 
     private func ask(
         _ request: PositionRequest,
-        within timeout: Int64 = readTimeout
+        within timeout: Nanoseconds = readTimeout
     ) async throws(MetadataError) -> PositionResponse {
         precondition(request.group != nil, "\(request) has more than one coordinator")
         guard let response = await send(request, within: timeout).responses.first else {
@@ -216,7 +216,7 @@ package final class SavedPositions: Sendable {
     /// All nodes are asked, since this one's view of the leaders may be out of date.
     private func send(
         _ request: PositionRequest,
-        within timeout: Int64 = readTimeout
+        within timeout: Nanoseconds = readTimeout
     ) async -> (responses: [PositionResponse], isComplete: Bool) {
         let image = cluster.image
         let wanted = image.offsetsPartitions(of: request.group)
@@ -236,7 +236,7 @@ package final class SavedPositions: Sendable {
     private func send(
         _ request: PositionRequest,
         to node: NodeID,
-        within timeout: Int64
+        within timeout: Nanoseconds
     ) async -> [PositionResponse] {
         guard node != cluster.nodeID else { return await server.respond(to: request) }
         let responses = try? await cluster.network?.send(

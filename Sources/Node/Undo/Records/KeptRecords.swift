@@ -49,7 +49,7 @@ package struct KeptRecords: NodeCallHandler {
     )
     /// Keeps a response below the limit of payloads, whatever the partitions hide.
     private static let maxPartitionsPerCall = 256
-    private static let timeout = Int64.seconds(5)
+    private static let timeout = Nanoseconds.seconds(5)
 
     private let cluster: ClusterState
 

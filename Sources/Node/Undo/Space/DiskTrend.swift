@@ -27,8 +27,8 @@ struct DiskTrend {
     private(set) var level = Level.normal
 
     /// A period includes a retention check, unless those are more than an hour apart.
-    init(retentionNanoseconds: Int64) {
-        let seconds = min(max(Int(retentionNanoseconds / .seconds(1)), 300), 3600)
+    init(retentionNanoseconds: Nanoseconds) {
+        let seconds = min(max(Int(retentionNanoseconds.wholeSeconds), 300), 3600)
         samplesPerPeriod = seconds / Self.intervalSeconds + 1
     }
 

@@ -47,7 +47,7 @@ package actor DiskWarning: LoopActor {
     package func start() {
         Task(executorPreference: loop) { [weak self, loop] in
             while await self?.check() == true {
-                await loop.sleep(nanoseconds: .seconds(Int64(DiskTrend.intervalSeconds)))
+                await loop.sleep(for: .seconds(Int64(DiskTrend.intervalSeconds)))
             }
         }
     }

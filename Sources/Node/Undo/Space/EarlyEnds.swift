@@ -19,7 +19,8 @@ extension MetadataImage {
     }
 
     func warning(of dropped: DroppedPositions, at now: ClusterTime) -> NodeCondition? {
-        guard let time = dropped.lastTime, now.rawValue &- time.rawValue < undoRetention else {
+        guard let time = dropped.lastTime, now.rawValue &- time.rawValue < undoRetention.rawValue
+        else {
             return nil
         }
         return Self.warning(

@@ -36,14 +36,14 @@ package actor KeptSpaceMonitor: LoopActor, MetadataObserver {
 
     /// The range for the time between checks, which is how soon the fastest producers could use up
     /// the free space.
-    private static let intervals = Int64.milliseconds(10)...Int64.milliseconds(500)
+    private static let intervals = Nanoseconds.milliseconds(10)...Nanoseconds.milliseconds(500)
     private static let bytesPerNanosecond = 4
     /// Produces wait no longer than this for an act to yield.
-    private static let maxHold = Int64.seconds(5)
+    private static let maxHold = Nanoseconds.seconds(5)
     /// Measuring visits every partition, so it is rare while the disk has free space.
-    private static let measuringInterval = Int64.seconds(5)
+    private static let measuringInterval = Nanoseconds.seconds(5)
     /// The files of an act that has yielded are gone within about this time.
-    private static let settlingTime = Int64.seconds(2)
+    private static let settlingTime = Nanoseconds.seconds(2)
 
     package nonisolated let loop: EventLoop
     private let cluster: ClusterState
@@ -132,7 +132,7 @@ package actor KeptSpaceMonitor: LoopActor, MetadataObserver {
     private func beginWatch() {
         state = .watching(Watch())
         Task(executorPreference: loop) { [weak self, loop] in
-            while let delay = await self?.check() { await loop.sleep(nanoseconds: delay) }
+            while let delay = await self?.check() { await loop.sleep(for: delay) }
         }
     }
 
@@ -157,7 +157,7 @@ package actor KeptSpaceMonitor: LoopActor, MetadataObserver {
     }
 
     /// Returns the time until the next check; `nil` if there is nothing to watch.
-    private func check() async -> Int64? {
+    private func check() async -> Nanoseconds? {
         let now = loop.clock.monotonic
         if let freeing = watch.freeing, now >= freeing.until {
             watch.freeing = nil
@@ -190,11 +190,14 @@ package actor KeptSpaceMonitor: LoopActor, MetadataObserver {
 
     /// On a busy machine the worker may be late; produces then wait, instead of filling the disk unseen.
     private func measureDisk() async -> DiskSpace {
-        let delay = max(Int64(lastFree / 4 / Self.bytesPerNanosecond), Self.intervals.lowerBound)
+        let delay = max(
+            Nanoseconds(Int64(lastFree / 4 / Self.bytesPerNanosecond)),
+            Self.intervals.lowerBound
+        )
         var timer: LoopTimer?
         if delay < Self.maxHold {
             let deadline = (watch.lastProgress ?? loop.clock.monotonic) + Self.maxHold
-            timer = loop.schedule(after: delay) { [gate] in gate.hold(until: deadline) }
+            timer = loop.schedule(in: delay) { [gate] in gate.hold(until: deadline) }
         }
         let space = await DiskSpace.measure(in: cluster.dataDisk, on: worker)
         timer?.cancel()
@@ -202,8 +205,11 @@ package actor KeptSpaceMonitor: LoopActor, MetadataObserver {
         return space
     }
 
-    private static func time(toUse bytes: Int) -> Int64 {
-        min(max(Int64(bytes / bytesPerNanosecond), intervals.lowerBound), intervals.upperBound)
+    private static func time(toUse bytes: Int) -> Nanoseconds {
+        min(
+            max(Nanoseconds(Int64(bytes / bytesPerNanosecond)), intervals.lowerBound),
+            intervals.upperBound
+        )
     }
 
     /// Produces wait once a quarter of the reserve is used too.
@@ -245,7 +251,7 @@ package actor KeptSpaceMonitor: LoopActor, MetadataObserver {
             let command = MetadataCommand(.undo(.yield(act: act)))
             guard (try? await cluster.metadata.write(command).requireDone()) != nil else {
                 // The next check chooses again, and the disk's own warning reports the shortage.
-                return await loop.sleep(nanoseconds: Self.intervals.upperBound)
+                return await loop.sleep(for: Self.intervals.upperBound)
             }
         }
     }

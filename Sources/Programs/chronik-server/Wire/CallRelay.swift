@@ -44,7 +44,7 @@ enum CallRelay {
                 try await sink.write(ByteRope(block.slice(0..<count)))
                 // Yields, because between fast peers neither socket waits, and the loop has other
                 // work.
-                if count == blockBytes { await loop.sleep(nanoseconds: 0) }
+                if count == blockBytes { await loop.sleep(for: 0) }
             }
         } catch {
             // Whichever side failed, the other sees its connection end.

@@ -43,14 +43,17 @@ struct AdminClient {
     }
 
     /// Longer than a node waits for a recovery point, or for a link's source.
-    private static let timeoutMilliseconds = 130_000
+    private static let timeoutMilliseconds: Milliseconds = 130_000
 
     let locator: AdminLocator
     private let transport: AdminTransport
 
     /// Contacts nothing yet; the nodes in `avoiding` are asked only if no other responds.
-    init(_ context: CommandContext, avoiding: [Int32] = [], probeMilliseconds: Int = 10_000) throws
-    {
+    init(
+        _ context: CommandContext,
+        avoiding: [Int32] = [],
+        probeMilliseconds: Milliseconds = 10_000
+    ) throws {
         let options = try ConnectionOptions(context)
         locator = try AdminLocator(
             options,

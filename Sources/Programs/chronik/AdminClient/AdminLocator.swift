@@ -38,7 +38,7 @@ final class AdminLocator {
         _ options: ConnectionOptions,
         _ context: CommandContext,
         avoiding: [Int32],
-        probeMilliseconds: Int
+        probeMilliseconds: Milliseconds
     ) throws {
         self.options = options
         self.context = context

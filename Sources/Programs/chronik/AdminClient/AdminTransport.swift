@@ -10,7 +10,7 @@ struct AdminTransport {
 
     private let http: any HTTPClient
 
-    init(timeoutMilliseconds: Int, _ options: ConnectionOptions) throws {
+    init(timeoutMilliseconds: Milliseconds, _ options: ConnectionOptions) throws {
         http = try options.httpClient(name: "admin", timeoutMilliseconds: timeoutMilliseconds)
     }
 

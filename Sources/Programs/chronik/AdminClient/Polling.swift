@@ -5,20 +5,20 @@ extension CommandContext {
     ///
     /// Within that time, a node that is starting or cannot be reached is asked again.
     func poll<Value>(
-        milliseconds: Int,
+        milliseconds: Milliseconds,
         _ read: () async throws -> Value,
         until isFinal: (Value) -> Bool = { _ in true }
     ) async throws -> Value {
-        let deadline = loop.clock.monotonicNanoseconds + Int64(milliseconds) * 1_000_000
+        let deadline = loop.clock.monotonic + milliseconds.inNanoseconds
         while true {
-            let isLast = loop.clock.monotonicNanoseconds >= deadline
+            let isLast = loop.clock.monotonic >= deadline
             do {
                 let value = try await read()
                 if isLast || isFinal(value) { return value }
             } catch {
                 if isLast || !AdminClient.isTransient(error) { throw error }
             }
-            await interrupt.sleep(nanoseconds: .milliseconds(200), on: loop)
+            await interrupt.sleep(for: .milliseconds(200), on: loop)
             if interrupt.isRequested { throw CommandError(nil, exitCode: .interrupted) }
         }
     }
@@ -41,7 +41,7 @@ extension AdminClient {
     func post(
         _ path: String,
         body: JSONValue? = nil,
-        retryingFor milliseconds: Int,
+        retryingFor milliseconds: Milliseconds,
         _ context: CommandContext
     ) async throws -> AdminDocument {
         let result: Result<AdminDocument, Refusal> = try await context.poll(

@@ -14,7 +14,7 @@ struct VerifyBackupCommand: Command {
     )
 
     /// How long to retry while a node or a store is briefly unavailable.
-    private static let retryMilliseconds = 30_000
+    private static let retryMilliseconds: Milliseconds = 30_000
 
     static func run(_ context: CommandContext) async throws {
         let admin = try AdminClient(context)

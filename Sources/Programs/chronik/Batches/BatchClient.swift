@@ -51,7 +51,7 @@ final class BatchClient {
     let cluster: ClusterClient
     let failures: FailureReport
     /// Overrides the retry timeout of the client's settings.
-    var retryTimeout: Int64?
+    var retryTimeout: Nanoseconds?
 
     init(_ context: CommandContext, _ cluster: ClusterClient) {
         self.context = context

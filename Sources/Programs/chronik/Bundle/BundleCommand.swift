@@ -70,7 +70,7 @@ private struct BundleCollection {
         "links": ["link", "list"],
     ]
     private static let maxTopics = 1_000
-    private static let timeoutMilliseconds = 10_000
+    private static let timeoutMilliseconds: Milliseconds = 10_000
 
     private(set) var parts: [String] = []
     private(set) var missing: [(name: String, reason: String)] = []

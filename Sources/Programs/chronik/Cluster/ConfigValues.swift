@@ -44,7 +44,7 @@ struct ConfigValues {
 
     private static let resourcesPerRequest = 5_000
     /// Short, because another broker may respond in place of one that hangs.
-    private static let brokerTimeout = Int64.seconds(5)
+    private static let brokerTimeout = Nanoseconds.seconds(5)
 
     let client: ClusterClient
 

@@ -101,18 +101,21 @@ struct ConnectionsCommand: Command {
             .text(text("principal") ?? (isHidden ? "(hidden)" : "(logging in)")),
             .text(text("address") ?? "(hidden)"),
             .text(software.isEmpty ? nil : software.joined(separator: " ")),
-            span(try connection.integer("age_ms")),
-            span(try connection.integer("idle_ms")), .text(text("last_api")),
+            span(Milliseconds(try connection.integer("age_ms"))),
+            span(Milliseconds(try connection.integer("idle_ms"))), .text(text("last_api")),
             .integer(rate("requests_per_minute")), .size(rate("bytes_in_per_second")),
             .size(rate("bytes_out_per_second")),
         ]
     }
 
     /// A duration in the largest unit of which it has at least two.
-    private static func span(_ milliseconds: Int64) -> Cell {
-        let seconds = max(0, milliseconds) / 1_000
+    private static func span(_ milliseconds: Milliseconds) -> Cell {
+        let seconds = max(0, milliseconds).wholeSeconds
         let units: [(seconds: Int64, name: String)] = [(86_400, "d"), (3_600, "h"), (60, "m")]
         let unit = units.first { seconds >= 2 * $0.seconds } ?? (1, "s")
-        return Cell(text: "\(seconds / unit.seconds)\(unit.name)", json: .integer(milliseconds))
+        return Cell(
+            text: "\(seconds / unit.seconds)\(unit.name)",
+            json: .integer(milliseconds.rawValue)
+        )
     }
 }

@@ -20,7 +20,7 @@ struct DecommissionCommand: Command {
         parameters: [nodes, cancel] + MoveRun.parameters
     )
 
-    private static let removalMilliseconds = 30_000
+    private static let removalMilliseconds: Milliseconds = 30_000
 
     static func run(_ context: CommandContext) async throws {
         let asked = Set(context.arguments.all(nodes)).sorted()

@@ -5,7 +5,7 @@ import Platform
 /// A partition without a majority, as the admin port plans its election.
 struct SurvivorRow {
     /// A node that has just stopped counts as alive for a few seconds.
-    private static let settlingMilliseconds = 15_000
+    private static let settlingMilliseconds: Milliseconds = 15_000
 
     let id: TopicPartition
     let replicas: [Int32]

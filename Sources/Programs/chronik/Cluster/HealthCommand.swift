@@ -3,7 +3,7 @@ import Platform
 
 struct HealthCommand: Command {
     static let watch = Flag("--watch", short: "-w", "Print the health again whenever it changes.")
-    static let wait = Option<Int>(
+    static let wait = Option<Milliseconds>(
         "--wait",
         .duration(),
         "Wait this long for the cluster to be healthy."
@@ -107,7 +107,7 @@ struct HealthCommand: Command {
                 context.output.print(health)
                 shown = state
             }
-            await context.interrupt.sleep(nanoseconds: .seconds(1), on: context.loop)
+            await context.interrupt.sleep(for: .seconds(1), on: context.loop)
         }
         if !isHealthy { throw CommandError(nil) }
     }

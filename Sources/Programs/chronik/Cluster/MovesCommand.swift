@@ -27,7 +27,7 @@ struct MovesCommand: Command {
             if table.text != shown { context.output.print(table) }
             guard context.arguments[watch] else { return }
             shown = table.text
-            await context.loop.sleep(nanoseconds: .seconds(1))
+            await context.loop.sleep(for: .seconds(1))
         }
     }
 

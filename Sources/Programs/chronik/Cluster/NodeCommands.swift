@@ -75,7 +75,7 @@ struct ReplaceCommand: Command {
     )
 
     /// A node that has just stopped counts as alive for a few seconds.
-    private static let fencingMilliseconds = 15_000
+    private static let fencingMilliseconds: Milliseconds = 15_000
 
     static func run(_ context: CommandContext) async throws {
         let id = context.arguments[node]

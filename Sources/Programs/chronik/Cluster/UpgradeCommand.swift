@@ -23,7 +23,7 @@ struct UpgradeCommand: Command {
         .node,
         "Exit with 1 unless this node can stop without interrupting a partition, and could start again."
     )
-    static let wait = Option<Int>("--wait", .duration(), "Wait this long until it can.")
+    static let wait = Option<Milliseconds>("--wait", .duration(), "Wait this long until it can.")
     static let spec = CommandSpec(
         "upgrade",
         "Shows each node's release and feature level, and whether it can be restarted now.",

@@ -1,5 +1,6 @@
 import KafkaClient
 import KafkaProtocol
+import Platform
 
 /// New values of a topic's keys that delete records which the old values keep.
 ///

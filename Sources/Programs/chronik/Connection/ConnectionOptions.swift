@@ -151,13 +151,16 @@ struct ConnectionOptions {
         return settings
     }
 
-    func retryTimeout() throws(CommandError) -> Int64 {
-        try value(.retryTimeout, ConnectionKey.retryTimes).map { .milliseconds(Int64($0)) }
+    func retryTimeout() throws(CommandError) -> Nanoseconds {
+        try value(.retryTimeout, ConnectionKey.retryTimes).map { $0.inNanoseconds }
             ?? ClientSettings(clientID: "").retryTimeout
     }
 
     /// An HTTP client for an admin port or a registry.
-    func httpClient(name: String, timeoutMilliseconds: Int) throws(CommandError) -> any HTTPClient {
+    func httpClient(
+        name: String,
+        timeoutMilliseconds: Milliseconds
+    ) throws(CommandError) -> any HTTPClient {
         let settings = CurlClient.Options(
             name: name,
             timeoutMilliseconds: timeoutMilliseconds,

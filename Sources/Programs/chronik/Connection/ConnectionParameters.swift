@@ -20,7 +20,7 @@ extension ConnectionKey {
         SocketAddress($0) ?? ($0.allSatisfy(\.isNumber) ? nil : SocketAddress($0 + ":9092"))
     }.list
     static let mechanisms = ValueKind<SaslMechanism>.cases
-    static let retryTimes = ValueKind<Int>.duration(0...86_400_000)
+    static let retryTimes = ValueKind<Milliseconds>.duration(0...86_400_000)
 
     static let registryLogin: [ConnectionKey] = [
         .registryUser, .registryPassword, .registryPasswordFile, .registryToken, .registryTokenFile,

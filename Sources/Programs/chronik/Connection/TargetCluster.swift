@@ -19,7 +19,7 @@ final class TargetCluster: ConnectionCheck, @unchecked Sendable {
     }
 
     /// Short, so that one broker that hangs does not hold up a command that has others.
-    private static let surveyTimeout = Int64.seconds(3)
+    private static let surveyTimeout = Nanoseconds.seconds(3)
 
     /// The admin port of each broker that has responded.
     private(set) var adminPorts: [SocketAddress: AdminPort] = [:]
@@ -44,7 +44,7 @@ final class TargetCluster: ConnectionCheck, @unchecked Sendable {
         return nil
     }
 
-    func admit(_ connection: SocketConnection, timeout: Int64) async throws(ClientError) {
+    func admit(_ connection: SocketConnection, timeout: Nanoseconds) async throws(ClientError) {
         guard let version = try? connection.version(of: DescribeClusterRequest.self) else { return }
         var request = DescribeClusterRequest()
         request.includeFencedBrokers = version >= 2

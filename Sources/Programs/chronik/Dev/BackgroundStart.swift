@@ -29,7 +29,7 @@ enum BackgroundStart {
             return
         }
         if context.interrupt.isRequested { child.signal(SIGTERM) }
-        while child.state == .running { await context.loop.sleep(nanoseconds: .milliseconds(10)) }
+        while child.state == .running { await context.loop.sleep(for: .milliseconds(10)) }
         if context.interrupt.isRequested { throw CommandError(nil, exitCode: .interrupted) }
         guard case .exited(let code) = child.state,
             let known = CommandError.ExitCode(rawValue: code)

@@ -9,7 +9,7 @@ final class DevCluster {
             /// It was started, and has not been seen to end.
             case running(ChildProcess)
             /// With the time at which `--restart` starts it again.
-            case down(restartTime: Int64?)
+            case down(restartTime: MonotonicTime?)
         }
 
         let node: DevNode
@@ -26,11 +26,11 @@ final class DevCluster {
             if case .running(let process) = state { process } else { nil }
         }
 
-        var restartTime: Int64? { if case .down(let time) = state { time } else { nil } }
+        var restartTime: MonotonicTime? { if case .down(let time) = state { time } else { nil } }
     }
 
-    private static let timeout = Int64.seconds(60)
-    private static let pollInterval = Int64.milliseconds(50)
+    private static let timeout = Nanoseconds.seconds(60)
+    private static let pollInterval = Nanoseconds.milliseconds(50)
 
     private let members: [Member]
     private let directory: DevDirectory
@@ -83,8 +83,8 @@ final class DevCluster {
     /// what the others do.
     func watch() throws(CommandError) {
         let isInteractive = context.output.terminal.isInteractive
-        let now = context.loop.clock.monotonicNanoseconds
-        let due = context.arguments[DevCommand.restart].map { now + .milliseconds(Int64($0)) }
+        let now = context.loop.clock.monotonic
+        let due = context.arguments[DevCommand.restart].map { now + $0.inNanoseconds }
         for member in members {
             guard let ended = takeEnd(of: member, restartTime: due) else { continue }
             context.output.note(ended + (isInteractive ? "; Enter starts it again" : ""))
@@ -133,13 +133,13 @@ final class DevCluster {
 
     private func stop(_ chosen: [Member]) async -> [String] {
         for member in chosen { member.process?.signal(SIGTERM) }
-        let deadline = context.loop.clock.monotonicNanoseconds + Self.timeout
+        let deadline = context.loop.clock.monotonic + Self.timeout
         var failures: [String] = []
         for member in chosen {
             guard let process = member.process else { continue }
             while process.state == .running {
-                if context.loop.clock.monotonicNanoseconds > deadline { process.signal(SIGKILL) }
-                await context.loop.sleep(nanoseconds: Self.pollInterval)
+                if context.loop.clock.monotonic > deadline { process.signal(SIGKILL) }
+                await context.loop.sleep(for: Self.pollInterval)
             }
             if let ended = takeEnd(of: member), process.state != .exited(0) {
                 failures.append(ended)
@@ -170,7 +170,7 @@ final class DevCluster {
         for chosen: [Member],
         until goal: DevReadiness.Goal
     ) async throws(CommandError) {
-        let deadline = context.loop.clock.monotonicNanoseconds + Self.timeout
+        let deadline = context.loop.clock.monotonic + Self.timeout
         for (index, member) in chosen.enumerated() {
             context.output.progress("nodes ready", done: Int64(index), of: Int64(chosen.count))
             while try await !readiness.hasReached(goal, member.settings) {
@@ -179,14 +179,14 @@ final class DevCluster {
                     guard let ended = takeEnd(of: other) else { continue }
                     throw CommandError(ended, remedy: remedy(for: other))
                 }
-                guard context.loop.clock.monotonicNanoseconds < deadline else {
+                guard context.loop.clock.monotonic < deadline else {
                     let id = member.node.id
                     throw CommandError(
                         "node \(id) is not ready after a minute: \(directory.lastLogLine(of: id))",
                         remedy: remedy(for: member)
                     )
                 }
-                await context.loop.sleep(nanoseconds: Self.pollInterval)
+                await context.loop.sleep(for: Self.pollInterval)
             }
         }
         context.output.endProgress()
@@ -199,7 +199,7 @@ final class DevCluster {
     }
 
     /// Marks a node whose process has ended as down, and says how it ended.
-    private func takeEnd(of member: Member, restartTime: Int64? = nil) -> String? {
+    private func takeEnd(of member: Member, restartTime: MonotonicTime? = nil) -> String? {
         guard let state = member.process?.state, state != .running else { return nil }
         let id = member.node.id
         guard case .exited(1...) = state else {

@@ -55,7 +55,7 @@ enum DevCommand: Command {
         "The same for records and jobs over HTTP [8081 plus the number of nodes; free ports as for the registry]."
     )
     static let settings = Option("--set", .pair, "A setting of every node; repeatable.")
-    static let restart = Option<Int>(
+    static let restart = Option<Milliseconds>(
         "--restart",
         .duration(),
         "Start a killed node again after this time; on a terminal, Enter does it."

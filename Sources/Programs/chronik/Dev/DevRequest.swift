@@ -35,8 +35,8 @@ struct DevRequest {
 
     /// `nil` unless a valid request arrives within two seconds.
     static func receive(from channel: LineChannel, on loop: EventLoop) async -> DevRequest? {
-        let deadline = loop.clock.monotonicNanoseconds + .seconds(2)
-        let line = await channel.receive(on: loop) { loop.clock.monotonicNanoseconds > deadline }
+        let deadline = loop.clock.monotonic + .seconds(2)
+        let line = await channel.receive(on: loop) { loop.clock.monotonic > deadline }
         guard let words = line?.split(separator: " ").map(String.init), words.count == 2,
             let action = Action(rawValue: words[0]), let format = Output.Format(rawValue: words[1])
         else { return nil }

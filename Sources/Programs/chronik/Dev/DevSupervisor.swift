@@ -87,7 +87,7 @@ struct DevSupervisor {
                 // Nothing could stop the nodes later.
                 throw CommandError("the socket in \(directory.path) was removed, so the nodes stop")
             } else {
-                await context.interrupt.sleep(nanoseconds: .milliseconds(100), on: context.loop)
+                await context.interrupt.sleep(for: .milliseconds(100), on: context.loop)
             }
         }
         return nil

@@ -29,7 +29,7 @@ final class LineChannel: Sendable {
         while !givesUp() {
             var wanted = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
             guard poll(&wanted, 1, 0) == 1 else {
-                await loop.sleep(nanoseconds: .milliseconds(10))
+                await loop.sleep(for: .milliseconds(10))
                 continue
             }
             // The lines are few and short, and single bytes need no buffer between calls.

@@ -4,7 +4,7 @@ import Platform
 /// Compares the clocks of the nodes' hosts and of this machine, by the Date header of admin ports.
 enum ClockCheck {
     /// The header counts whole seconds.
-    private static let toleranceMilliseconds: Int64 = 2_000
+    private static let toleranceMilliseconds: Milliseconds = 2_000
     private static let months = [
         "Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec",
     ]
@@ -17,7 +17,9 @@ enum ClockCheck {
     ) async throws -> [Finding] {
         let http = try options.httpClient(name: "clocks", timeoutMilliseconds: 3_000)
         let authorities = BrokerCredentials(authorities: BrokerCredentials(options).authorities)
-        var (findings, offsets): ([Finding], [(host: String, milliseconds: Int64)]) = ([], [])
+        var (findings, offsets): ([Finding], [(host: String, milliseconds: Milliseconds)]) = (
+            [], []
+        )
         for url in adminPorts {
             var request = HTTPRequest(.get, url.appending("livez"))
             request.allowsProxy = false
@@ -43,13 +45,13 @@ enum ClockCheck {
             // The node read its clock between the two readings here, and truncated it to the
             // second.
             let (least, most) = (time - platform.clock.wallMilliseconds, time + 1_000 - before)
-            offsets.append((url.host, least > 0 ? least : min(0, most)))
+            offsets.append((url.host, Milliseconds(least > 0 ? least : min(0, most))))
         }
         return findings + (offsets.isEmpty ? [] : [compare(offsets)])
     }
 
     /// The offsets are relative to this machine's clock.
-    static func compare(_ offsets: [(host: String, milliseconds: Int64)]) -> Finding {
+    static func compare(_ offsets: [(host: String, milliseconds: Milliseconds)]) -> Finding {
         let clocks = ([(host: "this machine", milliseconds: 0)] + offsets).sorted {
             $0.milliseconds < $1.milliseconds
         }
@@ -65,7 +67,7 @@ enum ClockCheck {
         return Finding(
             .warning,
             "clock",
-            "\(fastest.host) is \(spread / 1_000) s ahead of \(slowest.host)",
+            "\(fastest.host) is \(spread.wholeSeconds) s ahead of \(slowest.host)",
             remedy:
                 "synchronize them with NTP; timestamps, retention and tokens depend on the clock"
         )

@@ -56,11 +56,11 @@ enum MachineCheck {
         )
     }
 
-    static func syncLatency(_ nanoseconds: Int64) -> Finding {
+    static func syncLatency(_ nanoseconds: Nanoseconds) -> Finding {
         Finding(
             nanoseconds > .milliseconds(10) ? .warning : .ok,
             "sync latency",
-            "\(Decimals.text(Double(nanoseconds) / 1e6, 2)) ms, the median of \(syncCount) writes",
+            "\(Decimals.text(Double(nanoseconds.rawValue) / 1e6, 2)) ms, the median of \(syncCount) writes",
             remedy:
                 "every produce waits for a sync: use an SSD that other programs do not keep busy"
         )
@@ -95,21 +95,21 @@ enum MachineCheck {
     private static func medianSync(
         in directory: String,
         on platform: any HostPlatform
-    ) throws(FileError) -> Int64 {
+    ) throws(FileError) -> Nanoseconds {
         var generator = platform.makeGenerator()
         let path = "\(directory)/.doctor-\(String(generator.next(), radix: 16))"
         let file = try platform.files.open(path, .create)
         // Unlinked at once, so that an interruption leaves nothing among a node's files.
         try platform.files.remove(path)
         let block = [UInt8](repeating: 1, count: FileSystem.directAlignment)
-        var times: [Int64] = []
+        var times: [Nanoseconds] = []
         for _ in 0..<syncCount {
-            let start = platform.clock.monotonicNanoseconds
+            let start = platform.clock.monotonic
             try block.withUnsafeBytes { bytes in
                 Result { () throws(FileError) in try file.write(bytes, at: 0) }
             }.get()
             try file.sync()
-            times.append(platform.clock.monotonicNanoseconds - start)
+            times.append(platform.clock.monotonic - start)
         }
         return times.sorted()[syncCount / 2]
     }

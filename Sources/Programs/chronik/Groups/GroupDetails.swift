@@ -105,9 +105,9 @@ extension GroupProgress {
 
 extension Cell {
     /// Seconds for people, milliseconds for programs.
-    fileprivate static func duration(_ milliseconds: Int64?) -> Cell {
+    fileprivate static func duration(_ milliseconds: Milliseconds?) -> Cell {
         milliseconds.map {
-            Cell(text: Decimals.text(Double($0) / 1_000, 1) + " s", json: .integer($0))
+            Cell(text: Decimals.text($0.fractionalSeconds, 1) + " s", json: .integer($0.rawValue))
         } ?? .none
     }
 

@@ -19,7 +19,7 @@ struct ShareFigures {
     var archiving: Int64?
     var expired: Int64?
     var discarded: Int64?
-    var oldestAgeMilliseconds: Int64?
+    var oldestAgeMilliseconds: Milliseconds?
 }
 
 extension Collection<ShareFigures> {
@@ -111,7 +111,9 @@ struct ShareGroupQueries {
                 partitions[id]?.archiving = figures["archiving"]?.integerValue
                 partitions[id]?.expired = figures["expired"]?.integerValue
                 partitions[id]?.discarded = figures["discarded"]?.integerValue
-                partitions[id]?.oldestAgeMilliseconds = figures["oldest_age_ms"]?.integerValue
+                partitions[id]?.oldestAgeMilliseconds = figures["oldest_age_ms"]?.integerValue.map(
+                    Milliseconds.init(_:)
+                )
             }
         } catch {
             let reason = CommandError(error).message ?? ""

@@ -37,7 +37,11 @@ enum LinkOptions {
     static let retention = Option(
         "--retention",
         ValueKind<Int>("TIME|forever", expected: "a duration such as 7d, or forever") {
-            $0 == "forever" ? -1 : ValueKind<Int>.duration(1...315_360_000_000).parse($0)
+            $0 == "forever"
+                ? -1
+                : ValueKind<Milliseconds>.duration(1...315_360_000_000).parse($0).map {
+                    Int($0.rawValue)
+                }
         },
         "The mirrors' retention, for a source that does not give its configurations."
     )

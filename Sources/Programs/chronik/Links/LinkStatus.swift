@@ -23,7 +23,11 @@ enum LinkList: Command {
 
 enum LinkStatus: Command {
     static let partitions = Flag("--partitions", "Show each partition's offsets too.")
-    static let wait = Option<Int>("--wait", .duration(), "Wait this long for the lag to be 0.")
+    static let wait = Option<Milliseconds>(
+        "--wait",
+        .duration(),
+        "Wait this long for the lag to be 0."
+    )
     static let spec = CommandSpec(
         "status",
         "Shows a link's lag, its topics, and what a cut-over would not carry.",

@@ -37,9 +37,13 @@ final class Promotion {
         "--stop-writers",
         "Once the mirrors have caught up, deny writing to the source's topics; super users pass."
     )
-    static let wait = Option<Int>("--wait", .duration(), "Wait this long for each step [5m].")
+    static let wait = Option<Milliseconds>(
+        "--wait",
+        .duration(),
+        "Wait this long for each step [5m]."
+    )
     /// The interval at which a promotion that is still running is checked for an obstacle.
-    private static let reviewMilliseconds = 2_000
+    private static let reviewMilliseconds: Milliseconds = 2_000
 
     let link: LinkView
     /// Grows if the link gets a topic meanwhile, since the cluster promotes that too.
@@ -53,7 +57,7 @@ final class Promotion {
     private var isFenceRaised = false
 
     private var context: CommandContext { client.context }
-    private var milliseconds: Int { context.arguments[Self.wait] ?? 300_000 }
+    private var milliseconds: Milliseconds { context.arguments[Self.wait] ?? 300_000 }
     private var pending: [String] { selected.filter { !$0.isPromoted }.map(\.name) }
 
     convenience init(_ kind: Kind, _ client: LinkClient) async throws {
@@ -225,7 +229,9 @@ final class Promotion {
     private func begin() async throws -> AdminDocument {
         var fields = fields
         if link.hasComparison, kind == .planned {
-            fields.append(("wait_ms", .integer(min(milliseconds, Self.reviewMilliseconds))))
+            fields.append(
+                ("wait_ms", .integer(min(milliseconds, Self.reviewMilliseconds).rawValue))
+            )
             if fence != nil { fields.append(("fenced", .bool(true))) }
         }
         let result: Result<AdminDocument, AdminClient.Refusal> = try await wait(
@@ -282,23 +288,23 @@ final class Promotion {
     /// Below feature level 4 the cluster does not cancel for an obstacle. The obstacle must be
     /// found twice, since a single missed response of the source also counts as one.
     private func wait<Value>(
-        for milliseconds: Int,
+        for milliseconds: Milliseconds,
         _ read: () async throws -> Value,
         until isFinal: (Value) -> Bool
     ) async throws -> Value {
         let (clock, interval) = (
-            context.loop.clock, Int64.milliseconds(Int64(Self.reviewMilliseconds))
+            context.loop.clock, Self.reviewMilliseconds.inNanoseconds
         )
-        var (nextReview, wasBlocked) = (clock.monotonicNanoseconds + interval, false)
+        var (nextReview, wasBlocked) = (clock.monotonic + interval, false)
         return try await context.poll(milliseconds: milliseconds) {
             let value = try await read()
-            guard fence != nil, clock.monotonicNanoseconds >= nextReview, !isFinal(value)
+            guard fence != nil, clock.monotonic >= nextReview, !isFinal(value)
             else { return value }
             // A review only ends the wait early, and one that fails is repeated.
             let review = try? await review(seeksHidden: false)
             if wasBlocked, let review { try refuse(for: review) }
             wasBlocked = review?.refusal(mayWait: true) != nil
-            nextReview = clock.monotonicNanoseconds + interval
+            nextReview = clock.monotonic + interval
             return value
         } until: {
             isFinal($0)

@@ -202,7 +202,7 @@ enum ConsumeCommand: Command {
         while printer.left > 0, bounds.follows || !reader.isDone {
             if interrupt.isRequested { throw CommandError(nil, exitCode: .interrupted) }
             if !bounds.follows { printer.search?.showProgress(of: ranges, at: reader.positions) }
-            if reader.isDone { await cluster.loop.sleep(nanoseconds: .milliseconds(200)) }
+            if reader.isDone { await cluster.loop.sleep(for: .milliseconds(200)) }
             try await printer.printRound(of: reader)
             guard bounds.follows, printer.left > 0, await selection.refresh() else { continue }
             reader.keep(only: Set(selection.partitions))

@@ -55,7 +55,7 @@ struct GroupConsumption {
             }
             try await commit(reader.positions)
             if !bounds.follows, try await hasItsShare(&waiting) { return }
-            await context.interrupt.sleep(nanoseconds: .milliseconds(100), on: context.loop)
+            await context.interrupt.sleep(for: .milliseconds(100), on: context.loop)
         }
     }
 
@@ -106,7 +106,7 @@ struct GroupConsumption {
     private func hasItsShare(_ waiting: inout RetryWindow) async throws -> Bool {
         if member.partitions.count == selection.partitions.count { return true }
         if try await member.isReconciled() { return true }
-        let now = context.loop.clock.monotonicNanoseconds
+        let now = context.loop.clock.monotonic
         guard waiting.allowsRetry(at: now, timeout: bounds.cluster.settings.retryTimeout) else {
             throw CommandError(
                 "other members of the group have not handed over this one's partitions",

@@ -6,7 +6,7 @@ import Platform
 /// `chronik consume --share-group`: accepts each record once it is printed.
 struct ShareConsumption {
     private static let recordsPerFetch = 500
-    private static let wait = Int64.milliseconds(250)
+    private static let wait = Nanoseconds.milliseconds(250)
     /// Without `--follow`, this many empty polls in a row, which take a second, end the command.
     private static let idlePolls = 4
 
@@ -48,7 +48,7 @@ struct ShareConsumption {
 
     private mutating func consume(
         _ consumer: ShareConsumer,
-        assignedWithin timeout: Int64
+        assignedWithin timeout: Nanoseconds
     ) async throws {
         var (idle, unassigned) = (0, RetryWindow())
         while printer.left > 0, follows || idle < Self.idlePolls, !context.interrupt.isRequested {
@@ -64,7 +64,7 @@ struct ShareConsumption {
                 (idle, unassigned) = (deliveries.isEmpty ? idle + 1 : 0, RetryWindow())
             } else if !follows,
                 !unassigned.allowsRetry(
-                    at: context.loop.clock.monotonicNanoseconds,
+                    at: context.loop.clock.monotonic,
                     timeout: timeout
                 )
             {

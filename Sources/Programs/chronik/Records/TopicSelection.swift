@@ -6,7 +6,7 @@ import Platform
 
 /// The partitions that `consume` reads: those of the named topics, and of the topics that match.
 struct TopicSelection {
-    private static let refreshInterval = Int64.seconds(3)
+    private static let refreshInterval = Nanoseconds.seconds(3)
 
     /// Sorted.
     private(set) var partitions: [TopicPartition] = []
@@ -16,7 +16,7 @@ struct TopicSelection {
     /// Empty for all.
     private let indexes: Set<Int32>
     private let cluster: ClusterClient
-    private var nextRefresh: Int64 = 0
+    private var nextRefresh: MonotonicTime = 0
 
     init(
         names: [String],
@@ -34,12 +34,12 @@ struct TopicSelection {
     /// Reloads the partitions every few seconds, and then returns true; a failure changes nothing.
     @discardableResult
     mutating func refresh() async -> Bool {
-        guard cluster.loop.clock.monotonicNanoseconds >= nextRefresh else { return false }
+        guard cluster.loop.clock.monotonic >= nextRefresh else { return false }
         return (try? await reload()) != nil
     }
 
     private mutating func reload() async throws {
-        nextRefresh = cluster.loop.clock.monotonicNanoseconds + Self.refreshInterval
+        nextRefresh = cluster.loop.clock.monotonic + Self.refreshInterval
         var found: [MetadataResponse.MetadataResponseTopic] = []
         if !names.isEmpty {
             let metadata = try await cluster.metadata(of: names)

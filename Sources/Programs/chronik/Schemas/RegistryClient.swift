@@ -40,14 +40,14 @@ final class RegistryClient {
         }
     }
 
-    private static let timeoutMilliseconds = 30_000
+    private static let timeoutMilliseconds: Milliseconds = 30_000
     private static let maxResponseBytes = 64 << 20
     private static let mediaType = "application/vnd.schemaregistry.v1+json"
 
     /// The first endpoint gets the requests, until it does not respond.
     private var endpoints: [PortConnection]
     private var hasResponded = false
-    private let retryTimeout: Int64
+    private let retryTimeout: Nanoseconds
     private let http: any HTTPClient
     private let loop: EventLoop
 
@@ -85,9 +85,9 @@ final class RegistryClient {
                 untried -= 1
                 if untried > 0 { continue }
                 guard hasResponded,
-                    window.allowsRetry(at: loop.clock.monotonicNanoseconds, timeout: retryTimeout)
+                    window.allowsRetry(at: loop.clock.monotonic, timeout: retryTimeout)
                 else { throw error }
-                await loop.sleep(nanoseconds: RetryWindow.backoff)
+                await loop.sleep(for: RetryWindow.backoff)
             }
         }
     }

@@ -12,7 +12,7 @@ import Security
 struct RegistryLocator {
     /// The timeout for asking brokers only whether a given registry, which may need no login, is
     /// theirs.
-    private static let shortTimeout = Int64.seconds(2)
+    private static let shortTimeout = Nanoseconds.seconds(2)
 
     let options: ConnectionOptions
     let context: CommandContext
@@ -112,7 +112,7 @@ struct RegistryLocator {
         return try AdminEndpoint(text, options, of: service)
     }
 
-    private func survey(timeout: Int64? = nil) async throws {
+    private func survey(timeout: Nanoseconds? = nil) async throws {
         let target = context.target
         var settings = try options.clientSettings()
         if let timeout { settings.connectTimeout = timeout }

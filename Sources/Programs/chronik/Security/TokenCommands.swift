@@ -30,7 +30,7 @@ enum TokenCreate: Command {
             (entry.principalType, entry.principalName) = (principal.type, principal.name)
             return entry
         }
-        request.maxLifetimeMs = Int64(context.arguments[lifetime] ?? -1)
+        request.maxLifetimeMs = context.arguments[lifetime]?.rawValue ?? -1
         let token = try await context.connect().send(request)
         try checkDelegation(token.errorCode, "creating a token")
         context.output.print(
@@ -73,7 +73,9 @@ enum TokenRenew: Command {
         let cluster = try await context.connect()
         let token = try await cluster.delegationToken(context.arguments[id])
         var request = RenewDelegationTokenRequest()
-        (request.hmac, request.renewPeriodMs) = (token.hmac, Int64(context.arguments[period] ?? -1))
+        (request.hmac, request.renewPeriodMs) = (
+            token.hmac, context.arguments[period]?.rawValue ?? -1
+        )
         let response = try await cluster.send(request)
         try checkDelegation(response.errorCode, "renewing the token")
         context.output.print(expiry(of: token, at: response.expiryTimestampMs))
@@ -92,7 +94,9 @@ enum TokenExpire: Command {
         let cluster = try await context.connect()
         let token = try await cluster.delegationToken(context.arguments[TokenRenew.id])
         let period = context.arguments[period]
-        let time = period.map { "in \(TimeUnit.milliseconds.text($0)) at the latest" } ?? "now"
+        let time =
+            period.map { "in \(TimeUnit.milliseconds.text(Int($0.rawValue))) at the latest" }
+            ?? "now"
         let owner = Cell.principal(token.principalType, token.principalName).text
         let (issued, end) = (
             UTCText.iso8601(milliseconds: token.issueTimestamp),
@@ -107,7 +111,7 @@ enum TokenExpire: Command {
             ])
         guard try await plan.confirm(context) else { return }
         var request = ExpireDelegationTokenRequest()
-        (request.hmac, request.expiryTimePeriodMs) = (token.hmac, Int64(period ?? -1))
+        (request.hmac, request.expiryTimePeriodMs) = (token.hmac, period?.rawValue ?? -1)
         let response = try await cluster.send(request)
         try ClientError.check(response.errorCode, "expiring the token")
         context.output.print(expiry(of: token, at: response.expiryTimestampMs))
@@ -169,7 +173,7 @@ extension Cell {
     }
 }
 
-extension ValueKind<Int> {
+extension ValueKind<Milliseconds> {
     fileprivate static let period = duration(1...315_360_000_000)
 }
 

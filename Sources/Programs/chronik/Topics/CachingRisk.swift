@@ -6,7 +6,7 @@ import Platform
 /// The text about a Chronik topic's `write.caching` in plans and `topic describe`.
 struct CachingRisk {
     /// Short, as for an undo hint: a firewall may drop what is sent to the admin port.
-    private static let probeMilliseconds = 2_000
+    private static let probeMilliseconds: Milliseconds = 2_000
 
     private(set) var isInEffect: Bool
     private(set) var text: String

@@ -7,7 +7,7 @@ import Platform
 /// Names the topics that a plan takes records from, and the groups that have not processed those.
 struct DeletedState {
     /// Retention is often shortened during an outage, so a plan must not wait long for a group.
-    private static let timeout = Int64.seconds(2)
+    private static let timeout = Nanoseconds.seconds(2)
 
     /// The offsets that would be deleted; no range is empty.
     private let offsets: [TopicPartition: Range<Int64>]

@@ -7,7 +7,7 @@ import Platform
 /// Counts the records that a plan would delete; a failed lookup never fails the command.
 struct LossQueries {
     /// Retention is often shortened during an outage, so a plan must not wait long for a leader.
-    private static let retryTimeout = Int64.seconds(2)
+    private static let retryTimeout = Nanoseconds.seconds(2)
 
     typealias Loss = (records: RecordLoss, differences: [Difference])
 

@@ -67,7 +67,7 @@ extension [Int64?] {
 /// Reads the metadata, the sizes and the offsets of topics.
 struct TopicQueries {
     /// How long a view waits for a leader: during an outage it should show what is left.
-    private static let viewRetryTimeout = Int64.seconds(2)
+    private static let viewRetryTimeout = Nanoseconds.seconds(2)
 
     let client: BatchClient
 

@@ -60,7 +60,7 @@ enum TxnDescribe: Command {
 
 enum TxnHanging: Command {
     static let topics = Positional(.wireName("TOPIC"), count: .any, "The topics to search [all].")
-    static let age = Option<Int>(
+    static let age = Option<Milliseconds>(
         "--older-than",
         .duration(),
         "The least time since a hanging transaction's last write [15m]."
@@ -74,7 +74,7 @@ enum TxnHanging: Command {
 
     /// The default age is that of `transaction.max.timeout.ms`.
     static func isOld(_ transaction: OpenTransaction, _ context: CommandContext) -> Bool {
-        let age = Int64(context.arguments[age] ?? 900_000)
+        let age = context.arguments[age]?.rawValue ?? 900_000
         return transaction.lastWrite <= context.loop.clock.wallMilliseconds - age
     }
 

@@ -6,7 +6,7 @@ import Platform
 struct UndoChange {
     enum Kind: String { case restore, purge }
 
-    private static let defaultWaitMilliseconds = 600_000
+    private static let defaultWaitMilliseconds: Milliseconds = 600_000
 
     private let kind: Kind
     private let subject: UndoSubject?

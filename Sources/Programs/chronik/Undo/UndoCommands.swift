@@ -25,7 +25,11 @@ enum UndoCommands {
     static let group = Option("--group", short: "-g", .name("GROUP"), "The acts of this group.")
     static let act = Option("--act", .name("ID"), "An id from `chronik undo list` [the latest].")
     static let acceptMissing = Flag("--accept-missing", "Go on although something cannot return.")
-    static let wait = Option<Int>("--wait", .duration(), "Wait this long for it to finish [10m].")
+    static let wait = Option<Milliseconds>(
+        "--wait",
+        .duration(),
+        "Wait this long for it to finish [10m]."
+    )
 }
 
 enum UndoList: Command {

@@ -14,7 +14,7 @@ struct UndoHint {
     }
 
     /// Short: a firewall may drop what is sent to the admin port, which the change does not need.
-    private static let probeMilliseconds = 2_000
+    private static let probeMilliseconds: Milliseconds = 2_000
     private static let maxLines = 20
 
     private let subjects: [UndoSubject]
@@ -84,7 +84,7 @@ struct UndoHint {
     private func print(_ after: UndoListing, since before: UndoListing) {
         // A request that joins an act moves its expiry.
         func version(_ act: UndoListing.Act, in listing: UndoListing) -> String {
-            "\(act.id) \((act.json["expires_ms"]?.integerValue ?? 0) &- listing.retention)"
+            "\(act.id) \((act.json["expires_ms"]?.integerValue ?? 0) &- listing.retention.rawValue)"
         }
         let (known, wanted) = (Set(before.acts.map { version($0, in: before) }), Set(subjects))
         let acts = after.acts.reversed().filter {

@@ -41,8 +41,8 @@ struct UndoListing {
         let json: JSONValue
     }
 
-    /// In milliseconds; 0 if undo is off.
-    let retention: Int64
+    /// 0 if undo is off.
+    let retention: Milliseconds
     let isComplete: Bool
     let acts: [Act]
     /// What the purges among the acts wait for.
@@ -69,7 +69,7 @@ struct UndoListing {
         } catch let refusal as AdminClient.Refusal where refusal.status == 404 {
             throw Unsupported()
         }
-        retention = try listing.integer("retention_ms")
+        retention = Milliseconds(try listing.integer("retention_ms"))
         isComplete = try listing.flag("complete")
         omitsRewinds = listing.json["rewinds_omitted"]?.boolValue ?? false
         awaited = try listing.list("waiting_for").compactMap(\.json.stringValue)

@@ -7,18 +7,18 @@ import Platform
 /// All times are in milliseconds.
 package struct CompactionPolicy: Sendable, Equatable {
     package var minDirtyRatio: Double
-    package var minLag: Int64
-    package var maxLag: Int64
-    package var deleteRetention: Int64
+    package var minLag: Milliseconds
+    package var maxLag: Milliseconds
+    package var deleteRetention: Milliseconds
     /// The age at which the active segment is closed; at most `maxLag`.
-    package var segmentAge: Int64
+    package var segmentAge: Milliseconds
 
     package init(
         minDirtyRatio: Double,
-        minLag: Int64,
-        maxLag: Int64,
-        deleteRetention: Int64,
-        segmentAge: Int64
+        minLag: Milliseconds,
+        maxLag: Milliseconds,
+        deleteRetention: Milliseconds,
+        segmentAge: Milliseconds
     ) {
         self.minDirtyRatio = minDirtyRatio
         self.minLag = minLag
@@ -82,7 +82,8 @@ package struct CompactionPolicy: Sendable, Equatable {
         #if CHRONIK_PLANT
         if PlantedMistake.inForce == .tombstoneDroppedEarly { return state.cleanEverywhere }
         #endif
-        return state.horizons.last { now.rawValue &- $0.time.rawValue >= deleteRetention }?.offset
+        return state.horizons.last { now.rawValue &- $0.time.rawValue >= deleteRetention.rawValue }?
+            .offset
             ?? state.dropBefore
     }
 }

@@ -7,8 +7,8 @@ import Platform
 /// It writes no checkpoint and no index: the batches join the log's ``WrittenAhead``. It is captured
 /// on the partition's loop, and performed on a worker.
 package struct DirectWrite: Sendable {
-    /// After ample free space was found, it is not checked again for this many milliseconds.
-    private static let spaceCheckInterval: Int64 = 50
+    /// After ample free space was found, it is not checked again for this long.
+    private static let spaceCheckInterval: Milliseconds = 50
 
     let directory: ClaimedDirectory
     private let home: SegmentDirectory

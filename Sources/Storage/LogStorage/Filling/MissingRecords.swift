@@ -74,7 +74,7 @@ extension PartitionLog {
     /// The start of the first extent whose missing records are not all older than `limit`.
     private func firstKept(
         from first: Offset,
-        retainingMilliseconds limit: Int64,
+        retainingMilliseconds limit: Milliseconds,
         now: ClusterTime
     ) -> Offset {
         let end = localStartOffset

@@ -74,7 +74,7 @@ extension PartitionLog {
     /// The visible start after retention with these limits, where -1 means no limit.
     package func visibleStart(
         retainingBytes bytes: Int64,
-        milliseconds: Int64,
+        milliseconds: Milliseconds,
         now: ClusterTime
     ) -> Offset {
         retention.start(of: self, from: visibleStartOffset, limits(bytes, milliseconds), now: now)
@@ -83,14 +83,14 @@ extension PartitionLog {
     /// The visible start that retention would choose without a hold (``holdRetention(_:)``).
     package func unheldStart(
         retainingBytes bytes: Int64,
-        milliseconds: Int64,
+        milliseconds: Milliseconds,
         now: ClusterTime
     ) -> Offset {
         let limits = limits(bytes, milliseconds)
         return retention.unheldStart(of: self, from: visibleStartOffset, limits, now: now)
     }
 
-    private func limits(_ bytes: Int64, _ milliseconds: Int64) -> LogConfiguration {
+    private func limits(_ bytes: Int64, _ milliseconds: Milliseconds) -> LogConfiguration {
         var limits = configuration
         (limits.retentionBytes, limits.retentionMilliseconds) = (bytes, milliseconds)
         return limits

@@ -10,13 +10,14 @@ extension PartitionLog {
     package func endOfDueRecords(
         from offset: Offset,
         bytes: Int64,
-        milliseconds: Int64,
+        milliseconds: Milliseconds,
         now: ClusterTime
     ) -> Offset {
         // A timestamp in the future counts as old, or it could delay the upload indefinitely.
         func isOld(_ timestamp: Int64) -> Bool {
             milliseconds >= 0
-                && (timestamp > now.rawValue || timestamp <= max(0, now.rawValue) - milliseconds)
+                && (timestamp > now.rawValue
+                    || timestamp <= max(0, now.rawValue) - milliseconds.rawValue)
         }
         let waiting = segments[segments.firstPosition { $0.nextOffset > offset }...]
         var following = waiting.reduce(unflushedBytes) { $0 + $1.size }

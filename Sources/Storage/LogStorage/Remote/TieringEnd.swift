@@ -9,7 +9,7 @@ extension PartitionLog {
     /// whichever replica leads. An extent that they keep in part stays whole. -1 means no limit.
     ///
     /// - Returns: `nil` if the log is not tiered.
-    package func startAfterTiering(bytes: Int64, milliseconds: Int64) -> Offset? {
+    package func startAfterTiering(bytes: Int64, milliseconds: Milliseconds) -> Offset? {
         // A restore appends a gap for the records after the last upload, with the time of its point.
         guard let start = remote.start,
             let position = remote.extents.lastIndex(where: { $0.content != nil })

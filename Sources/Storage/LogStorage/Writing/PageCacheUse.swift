@@ -14,14 +14,14 @@ enum PageCacheUse: Equatable {
 ///
 /// Reads only raise a flag, so that they need no clock; the next write notes the time.
 struct BacklogReaders {
-    /// A consumer that keeps up has read within this many milliseconds before a write.
-    private static let followingTime: Int64 = 1_000
-    /// A consumer that is fewer milliseconds behind is about to catch up.
+    /// A consumer that keeps up has read within this time before a write.
+    private static let followingTime: Milliseconds = 1_000
+    /// A consumer that is less than this time behind is about to catch up.
     ///
     /// Filling new pages for it would take the processor time that it needs for that.
-    private static let leastLag: Int64 = 2_000
-    /// A consumer that has read older bytes from the segments lags for this many milliseconds.
-    private static let laggingTime: Int64 = 120_000
+    private static let leastLag: Milliseconds = 2_000
+    /// A consumer that has read older bytes from the segments lags for this long.
+    private static let laggingTime: Milliseconds = 120_000
 
     private var hasRead = false
     private var hasReadSegments = false

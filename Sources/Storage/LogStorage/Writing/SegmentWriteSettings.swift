@@ -23,7 +23,7 @@ package struct SegmentWriteSettings: Sendable {
     /// The limit on all spare files, plus the reused files that are not sealed yet.
     package var mostSpareBytes = 8 << 30
     /// How long the bytes of a dropped segment may stay in such a file.
-    package var spareLifetime = Int64.seconds(600)
+    package var spareLifetime = Nanoseconds.seconds(600)
 
     package init(mode: SegmentWriteMode? = nil) { self.mode = mode }
 }

@@ -17,7 +17,7 @@ package final class SpareBudget: Sendable {
 
         deinit { budget.release(bytes) }
 
-        private var age: Int64 { budget.clock.monotonic - since }
+        private var age: Nanoseconds { budget.clock.monotonic - since }
 
         /// Whether a segment that begins now has enough time to overwrite the file.
         var isFresh: Bool { age < budget.settings.spareLifetime / 2 && !budget.isShort }

@@ -64,8 +64,9 @@ final class SpareSegments: Sendable {
         now: ClusterTime
     ) -> Bool {
         guard let recent = segments.suffix(2).first else { return false }
+        let age: Milliseconds = disk.settings.spareLifetime.inMilliseconds / 2
         return dropped.generation == 0 && dropped.baseOffset < segments[0].baseOffset
-            && recent.created >= now - disk.settings.spareLifetime / .milliseconds(1) / 2
+            && recent.created >= now - age
     }
 
     /// Gives a spare the name of a new segment, not yet durably; false if there is none to take.

@@ -1,3 +1,5 @@
+import Platform
+
 /// Finds the fastest ``SegmentWriteMode`` from the times of a node's direct writes.
 ///
 /// A cycle begins with four trials, two for each way to append, and uses the faster way for the
@@ -10,9 +12,9 @@ struct WriteModeChooser {
 
         var perByte: Double? { bytes > 0 ? nanoseconds / bytes : nil }
 
-        mutating func add(bytes: Int, nanoseconds: Int64, keeping share: Double) {
+        mutating func add(bytes: Int, nanoseconds: Nanoseconds, keeping share: Double) {
             self.bytes = self.bytes * share + Double(bytes)
-            self.nanoseconds = self.nanoseconds * share + Double(nanoseconds)
+            self.nanoseconds = self.nanoseconds * share + Double(nanoseconds.rawValue)
         }
     }
 
@@ -56,7 +58,7 @@ struct WriteModeChooser {
         return reused <= appended * Self.reuseAllowance
     }
 
-    mutating func record(_ mode: SegmentWriteMode, bytes: Int, nanoseconds: Int64) {
+    mutating func record(_ mode: SegmentWriteMode, bytes: Int, nanoseconds: Nanoseconds) {
         let share = 1 - 1 / Double(8 * trialWrites)
         switch mode {
         case .reuse: return reuse.add(bytes: bytes, nanoseconds: nanoseconds, keeping: share)

@@ -62,15 +62,15 @@ package final class PrefixOwnership: RemoteStoreStatus {
     /// The limit on the steps of one check or raise, which other nodes' steps may force to repeat.
     private static let maxSteps = 16
 
-    /// How long, in nanoseconds, another cluster must be inactive to count as gone.
-    package let inactivityTimeout: Int64
+    /// How long another cluster must be inactive to count as gone.
+    package let inactivityTimeout: Nanoseconds
     let clock: any Clock
     private let store: RetryingStore
     private let state: Mutex<State>
 
     init(
         _ store: RetryingStore,
-        inactivityTimeout: Int64,
+        inactivityTimeout: Nanoseconds,
         clock: any Clock,
         generator: SeededGenerator
     ) {
@@ -102,14 +102,16 @@ package final class PrefixOwnership: RemoteStoreStatus {
 
     package var hasRaised: Bool { state.withLock { $0.heldSince != nil } }
 
-    private var probation: Int64 { min(.seconds(30), inactivityTimeout / 2) }
+    private var probation: Nanoseconds { min(.seconds(30), inactivityTimeout / 2) }
 
     /// A running cluster must check this often to notice a copy before the copy deletes anything.
-    package var checkInterval: Int64 { probation / 3 }
+    package var checkInterval: Nanoseconds { probation / 3 }
 
     package var deletionScope: DeletionScope {
         let now = clock.monotonic
-        let held = state.withLock { $0.hasRestarted ? now - ($0.heldSince ?? now) : Int64.max }
+        let held = state.withLock {
+            $0.hasRestarted ? now - ($0.heldSince ?? now) : Nanoseconds.max
+        }
         return held < probation ? .nothing : held < inactivityTimeout ? .accountedFor : .everything
     }
 

@@ -126,7 +126,7 @@ package struct Collector: Sendable {
         }
         garbage.subtract(history.unexplained)
         // A restored cluster reads these objects in place, for as long as it takes points.
-        let recent = newest.time - bucket.ownership.inactivityTimeout / .milliseconds(1)
+        let recent = newest.time - bucket.ownership.inactivityTimeout.inMilliseconds
         for id in published.successors {
             try await readIntactParts(of: id, since: recent) { _, usage in
                 garbage.subtract(usage.live.union(usage.named.keys))

@@ -44,13 +44,13 @@ struct BlockCache: @unchecked Sendable {
     /// The limit on downloads per queue.
     static let maxQueued = 128
     /// How long a polled download yields to awaited ones.
-    static let polledDelay = Int64.milliseconds(100)
-    static let demandLifetime = Int64.seconds(1)
-    static let readAheadLifetime = Int64.seconds(10)
+    static let polledDelay = Nanoseconds.milliseconds(100)
+    static let demandLifetime = Nanoseconds.seconds(1)
+    static let readAheadLifetime = Nanoseconds.seconds(10)
     /// How long a failure is remembered after a reader has seen it; `failureLifetime` applies
     /// before that.
-    static let failureBackoff = Int64.seconds(1)
-    static let failureLifetime = Int64.seconds(10)
+    static let failureBackoff = Nanoseconds.seconds(1)
+    static let failureLifetime = Nanoseconds.seconds(10)
 
     let limit: Int
     let blockBytes: Int
@@ -346,7 +346,11 @@ struct BlockCache: @unchecked Sendable {
         expire(readAhead, after: Self.readAheadLifetime, now: now)
     }
 
-    private mutating func expire(_ list: DownloadList, after lifetime: Int64, now: MonotonicTime) {
+    private mutating func expire(
+        _ list: DownloadList,
+        after lifetime: Nanoseconds,
+        now: MonotonicTime
+    ) {
         while let oldest = list.oldest, now - oldest.lastUsed >= lifetime {
             release(oldest, now: now)
         }

@@ -5,7 +5,7 @@ import Platform
 /// The last missing or damaged object that a reader needed; the bucket reports other failures.
 struct ReadHealth {
     /// A failure that no reader hits again for this long no longer counts.
-    private static let lifetime = Int64.seconds(600)
+    private static let lifetime = Nanoseconds.seconds(600)
 
     private var reported: (error: ObjectStoreError, time: MonotonicTime)?
     /// The last request that found an object missing or damaged.

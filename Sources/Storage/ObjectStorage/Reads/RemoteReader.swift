@@ -18,8 +18,8 @@ package final class RemoteReader: Sendable {
 
     /// The reader for everything except fetches.
     private static let background = BlockCache.Reader(stream: .max, waits: true)
-    private static let spacePollInterval = Int64.milliseconds(100)
-    private static let longestWait = Int64.seconds(1)
+    private static let spacePollInterval = Nanoseconds.milliseconds(100)
+    private static let longestWait = Nanoseconds.seconds(1)
 
     private let store: any ObjectSource
     private let loop: EventLoop
@@ -275,11 +275,11 @@ package final class RemoteReader: Sendable {
         }
     }
 
-    private func wait(for completion: DownloadCompletion, atMost nanoseconds: Int64) async {
+    private func wait(for completion: DownloadCompletion, atMost nanoseconds: Nanoseconds) async {
         await withUnsafeContinuation { (continuation: UnsafeContinuation<Void, Never>) in
             let token = completion.notify { continuation.resume() }
             loop.execute { [loop] in
-                _ = loop.schedule(after: nanoseconds) {
+                _ = loop.schedule(in: nanoseconds) {
                     if completion.forget(token) { continuation.resume() }
                 }
             }
@@ -310,7 +310,7 @@ package final class RemoteReader: Sendable {
     }
 
     private func pollForSpace() {
-        _ = loop.schedule(after: Self.spacePollInterval) { [self] in
+        _ = loop.schedule(in: Self.spacePollInterval) { [self] in
             state.withLock { $0.isTimerSet = false }
             update { _, _ in }
         }

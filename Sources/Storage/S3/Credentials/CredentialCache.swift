@@ -15,29 +15,29 @@ protocol CredentialLoader: Sendable {
 actor CredentialCache: LoopActor {
     private struct Entry {
         let credentials: Credentials
-        /// The monotonic time from which a request starts a renewal.
-        var renewal: Int64
-        /// The monotonic time from which a request waits for the renewal.
-        var expiry: Int64
+        /// The time from which a request starts a renewal.
+        var renewal: MonotonicTime
+        /// The time from which a request waits for the renewal.
+        var expiry: MonotonicTime
     }
 
     private typealias Outcome = Result<Credentials, CredentialError>
 
     /// Credentials are renewed this long before they expire, but not before half of their lifetime.
-    static let renewalLead = Int64.seconds(900)
+    static let renewalLead = Nanoseconds.seconds(900)
     /// The reload interval for credentials without an expiration, since a profile's file may be
     /// rewritten.
-    static let reloadInterval = Int64.seconds(60)
+    static let reloadInterval = Nanoseconds.seconds(60)
     /// The pause between two loads while there are usable credentials; `failureBackoff` applies
     /// while there are none.
-    static let renewalBackoff = Int64.seconds(10)
-    static let failureBackoff = Int64.seconds(1)
+    static let renewalBackoff = Nanoseconds.seconds(10)
+    static let failureBackoff = Nanoseconds.seconds(1)
     private static let log = Logger("s3")
 
     nonisolated let loop: EventLoop
     private let loader: any CredentialLoader
     private var entry: Entry?
-    private var lastLoad: (outcome: Outcome, time: Int64)?
+    private var lastLoad: (outcome: Outcome, time: MonotonicTime)?
     /// `nil` while no load runs.
     private var waiters: [UnsafeContinuation<Outcome, Never>]?
 
@@ -47,7 +47,7 @@ actor CredentialCache: LoopActor {
     }
 
     func current() async throws(CredentialError) -> Credentials {
-        let now = loop.clock.monotonicNanoseconds
+        let now = loop.clock.monotonic
         if let entry, now < entry.expiry {
             if now >= entry.renewal { startLoad() }
             return entry.credentials
@@ -79,7 +79,7 @@ actor CredentialCache: LoopActor {
             entry = makeEntry(credentials)
             outcome = .success(credentials)
         } catch {
-            let now = loop.clock.monotonicNanoseconds
+            let now = loop.clock.monotonic
             if now < entry?.expiry ?? .min {
                 entry?.renewal = now + Self.renewalBackoff
                 Self.log.warning(
@@ -89,12 +89,12 @@ actor CredentialCache: LoopActor {
             }
             outcome = .failure(error)
         }
-        lastLoad = (outcome, loop.clock.monotonicNanoseconds)
+        lastLoad = (outcome, loop.clock.monotonic)
         for waiter in exchange(&waiters, with: nil) ?? [] { waiter.resume(returning: outcome) }
     }
 
     private func makeEntry(_ credentials: Credentials) -> Entry {
-        let now = loop.clock.monotonicNanoseconds
+        let now = loop.clock.monotonic
         guard let expiration = credentials.expiration else {
             return Entry(credentials: credentials, renewal: now + Self.reloadInterval, expiry: .max)
         }

@@ -1,4 +1,5 @@
 import HTTP
+import Platform
 
 /// The `object.store.*` settings that concern S3, as they were given.
 package struct S3Options: Sendable {
@@ -55,7 +56,7 @@ package struct S3Settings: Sendable, CustomStringConvertible {
     /// With the bucket in its host or in its path.
     let bucketURL: HTTPURL
     let authorityFile: String?
-    let timeoutMilliseconds: Int
+    let timeoutMilliseconds: Milliseconds
     let sendsChecksum: Bool
     let encryption: String?
     let kmsKeyID: String?
@@ -65,7 +66,7 @@ package struct S3Settings: Sendable, CustomStringConvertible {
     package init(
         _ location: S3Location,
         _ options: S3Options,
-        timeoutMilliseconds: Int,
+        timeoutMilliseconds: Milliseconds,
         environment: [String: String],
         readFile: (String) -> String?
     ) throws(S3SetupError) {

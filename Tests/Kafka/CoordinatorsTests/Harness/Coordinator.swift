@@ -32,7 +32,7 @@ final class Coordinator {
     private var nextSuffix = 1
 
     /// Groups begin without a delay unless a test is about it.
-    init(delay: Int64 = 0, _ change: (inout GroupSettings) -> Void = { _ in }) {
+    init(delay: Milliseconds = 0, _ change: (inout GroupSettings) -> Void = { _ in }) {
         var settings = GroupSettings()
         settings.options.initialRebalanceDelay = delay
         change(&settings)
@@ -101,7 +101,7 @@ final class Coordinator {
     }
 
     /// Lets time pass, in small steps, as the node does.
-    func wait(_ milliseconds: Int64) {
+    func wait(_ milliseconds: Milliseconds) {
         let end = now + milliseconds
         while now < end {
             now = min(end, now + 50)
@@ -110,7 +110,7 @@ final class Coordinator {
     }
 
     /// Lets time pass without anybody looking.
-    func pass(_ milliseconds: Int64) { now += milliseconds }
+    func pass(_ milliseconds: Milliseconds) { now += milliseconds }
 
     /// What another node makes of the log.
     func replayed() -> GroupCoordinatorShard {

@@ -18,7 +18,7 @@ final class ModelConsumer {
         case sync([String: ByteSlice])
     }
 
-    static let classicHeartbeatInterval: Int64 = 3_000
+    static let classicHeartbeatInterval: Milliseconds = 3_000
 
     let kind: Kind
     let instance: String?
@@ -161,13 +161,13 @@ final class ModelConsumer {
             return
         }
         (epoch, lastContact) = (result.epoch, coordinator.now)
-        due = coordinator.now + Int64(result.interval)
+        due = coordinator.now + Milliseconds(result.interval)
         guard let assignment = result.assignment else { return }
         if assignment == owned {
             next = nil
         } else {
             let delay = loses(by: assignment) ? population.revocationDelay() : 0
-            next = (assignment, min(next?.at ?? .max, coordinator.now + delay))
+            next = (assignment, min(next?.at ?? .max, coordinator.now + Milliseconds(delay)))
         }
     }
 

@@ -30,7 +30,7 @@ private final class ModelThread {
             (owned, self.taking, nextHeartbeat) = (taking.tasks, nil, now)
         }
         if taking == nil && target != owned {
-            taking = (target, now + (hasFaults ? Int64(random.below(8_000)) : 0))
+            taking = (target, now + (hasFaults ? Milliseconds(random.below(8_000)) : 0))
         }
         if let token = inFlight, !coordinator.isWaiting(token) {
             inFlight = nil
@@ -54,7 +54,7 @@ private final class ModelThread {
         switch result.code {
         case ErrorCode.none?:
             (epoch, target) = (result.epoch, result.tasks ?? target)
-            nextHeartbeat = now + Int64(result.response.heartbeatIntervalMs)
+            nextHeartbeat = now + Milliseconds(result.response.heartbeatIntervalMs)
         case .fencedMemberEpoch?:
             (epoch, owned, target, taking, lastReported) = (0, .init(), .init(), nil, nil)
         case .notCoordinator?, .coordinatorNotAvailable?, .coordinatorLoadInProgress?:
@@ -68,7 +68,7 @@ private final class ModelThread {
 
 /// Threads that come and go while responses are lost, writes fail and the coordinator moves.
 struct StreamsChurnTests {
-    private static let tick: Int64 = 500
+    private static let tick: Milliseconds = 500
 
     @Test(arguments: 0..<sized(4, full: 12) as Range<UInt64>)
     func `no active task is on two members, and no task is twice in a process`(seed: UInt64) throws
@@ -79,8 +79,8 @@ struct StreamsChurnTests {
             settings: ["num.standby.replicas": "\(seed % 3)", "assignment.interval.ms": "1000"]
         )
         var threads: [ModelThread] = []
-        func run(_ milliseconds: Int64, hasFaults: Bool) throws {
-            for _ in 0..<milliseconds / Self.tick {
+        func run(_ milliseconds: Milliseconds, hasFaults: Bool) throws {
+            for _ in 0..<milliseconds.divided(by: Self.tick) {
                 coordinator.pass(Self.tick)
                 coordinator.take(coordinator.shard.expire(now: coordinator.now))
                 for thread in threads {
@@ -123,7 +123,7 @@ struct StreamsChurnTests {
                 coordinator.restart()
                 coordinator.lead()
             }
-            try run(Int64(random.below(8_000)), hasFaults: true)
+            try run(Milliseconds(random.below(8_000)), hasFaults: true)
             try Self.expectConsistentLog(coordinator, keeping: random.below(100))
         }
         // Far less than the rebalance timeout: nobody may have to be removed for the group to settle.

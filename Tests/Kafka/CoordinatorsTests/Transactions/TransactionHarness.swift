@@ -135,7 +135,7 @@ final class TransactionHarness {
         }
     }
 
-    func pass(_ milliseconds: Int64) {
+    func pass(_ milliseconds: Milliseconds) {
         now += milliseconds
         wall.milliseconds += milliseconds
         if shard.nextDeadline <= now { take(shard.expire(now: now)) }

@@ -292,10 +292,10 @@ struct TransactionFencingTests {
     {
         _ = try harness.begin(.original)
         harness.pass(4_000)
-        harness.wall.milliseconds += skew
+        harness.wall.milliseconds += Milliseconds(skew)
         harness.failOver()
         if left > 0 {
-            harness.pass(left - 1)
+            harness.pass(Milliseconds(left - 1))
             #expect(harness.writes.isEmpty)
             harness.pass(1)
         }

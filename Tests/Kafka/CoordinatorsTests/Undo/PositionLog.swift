@@ -16,7 +16,7 @@ final class PositionLog {
         case marker(TransactionMarker)
     }
 
-    static let day: Int64 = 86_400_000
+    static let day: Milliseconds = 86_400_000
     static let tool = Requester(principal: "User:ann", connection: "tool")
 
     var wall: ClusterTime = 1_700_000_000_000

@@ -22,7 +22,7 @@ struct MetadataReadTests {
             _ node: NodeID,
             _ operation: NodeOperation,
             _ payload: ByteRope,
-            within nanoseconds: Int64
+            within nanoseconds: Nanoseconds
         ) async throws(PeerCallError) -> ByteSlice {
             MetadataAttempt.responded(.outcomes([]), position: Offset(1 << 40)).encoded()
         }

@@ -179,7 +179,7 @@ struct RegistrationTests {
             operation == .write && path.hasPrefix("/data/wal/") ? .noSpace : nil
         }
         // Longer than it waits for its registration to arrive in its own image.
-        _ = cluster.simulation.run(for: MetadataService.timeout + .seconds(10))
+        _ = cluster.simulation.run(for: MetadataService.timeout.rawValue + .seconds(10))
         expectTrue(!third.hasFiles(of: MetadataPartition.id.topic))
         third.disk.cutPower()
         third.kill()

@@ -27,7 +27,7 @@ final class DamagedCluster {
     init(
         _ count: Int = 3,
         records: Int = 40,
-        scrubMilliseconds: Int64 = 0,
+        scrubMilliseconds: Milliseconds = 0,
         segmentBytes: Int = 2048,
         change: (inout Node.Settings) -> Void = { _ in }
     ) throws {

@@ -33,7 +33,7 @@ final class NodeCluster: @unchecked Sendable {
         metadataAcknowledgement: MetadataAcknowledgement = .quorum,
         proxiesProduces: Bool = false,
         brokerConfigs: [String: String] = [:],
-        retentionCheckMilliseconds: Int64 = 300_000,
+        retentionCheckMilliseconds: Milliseconds = 300_000,
         groupSnapshotRecords: Int64 = 10_000,
         starts: Bool = true,
         change: (inout Node.Settings) -> Void = { _ in }
@@ -158,7 +158,7 @@ final class NodeCluster: @unchecked Sendable {
     }
 
     /// Writes all that a node has to its segments.
-    func flush(_ machine: Machine, within nanoseconds: Int64 = .max) throws {
+    func flush(_ machine: Machine, within nanoseconds: Nanoseconds = .max) throws {
         let shards = try unwrap(machine.node).admin.shards
         try perform { _ in for shard in shards { await shard.flushAll(within: nanoseconds) } }
     }
@@ -332,7 +332,7 @@ final class Machine: @unchecked Sendable {
         metadataAcknowledgement: MetadataAcknowledgement,
         proxiesProduces: Bool,
         brokerConfigs: [String: String],
-        retentionCheckMilliseconds: Int64,
+        retentionCheckMilliseconds: Milliseconds,
         groupSnapshotRecords: Int64,
         change: (inout Node.Settings) -> Void
     ) {

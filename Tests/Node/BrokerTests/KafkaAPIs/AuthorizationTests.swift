@@ -373,7 +373,7 @@ struct AuthorizationTests {
         // The catch-up takes longer than a new disk's registration waits for its own record.
         lag.node.withLock { $0 = ReplicaID(node: 3) }
         late.start()
-        _ = cluster.simulation.run(for: MetadataService.timeout + .seconds(10))
+        _ = cluster.simulation.run(for: MetadataService.timeout.rawValue + .seconds(10))
         #expect(throws: (any Error).self) { try secured.connect(to: 3, logsIn: false) }
         lag.node.withLock { $0 = nil }
         try late.waitReady()

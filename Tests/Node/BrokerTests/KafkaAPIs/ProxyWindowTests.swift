@@ -20,7 +20,7 @@ struct ProxyWindowTests {
         struct Asked {
             let node: NodeID
             let request: ProduceRequest
-            let timeout: Int64
+            let timeout: Nanoseconds
             let response: UnsafeContinuation<Result<ByteSlice, PeerCallError>, Never>
         }
 
@@ -31,7 +31,7 @@ struct ProxyWindowTests {
             _ node: NodeID,
             _ operation: NodeOperation,
             _ payload: ByteRope,
-            within nanoseconds: Int64
+            within nanoseconds: Nanoseconds
         ) async throws(PeerCallError) -> ByteSlice {
             guard operation == .forwardProduce, let bytes = payload.joined(),
                 let request = try? ForwardedProduce.decodeRequest(bytes)

@@ -25,6 +25,6 @@ struct ReferralsTests {
     @Test mutating func `who got further there, or comes back late, is sent again`() {
         referrals.refer(1, at: 10, now: 0)
         expectTrue(mayRefer(1, at: 11, now: 5))
-        expectTrue(mayRefer(1, at: 10, now: MonotonicTime(Referrals.memory)))
+        expectTrue(mayRefer(1, at: 10, now: MonotonicTime(Referrals.memory.rawValue)))
     }
 }

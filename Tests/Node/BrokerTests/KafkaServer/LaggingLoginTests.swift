@@ -103,7 +103,7 @@ struct LaggingLoginTests {
             var calls: [Task<Bool, Never>] = []
             for _ in 0..<500 {
                 calls.append(Task(executorPreference: loop) { await catchUp.catchUp() })
-                await loop.sleep(nanoseconds: LoginCatchUp.pause / 100)
+                await loop.sleep(for: LoginCatchUp.pause / 100)
             }
             var confirmed = 0
             for call in calls where await call.value { confirmed += 1 }

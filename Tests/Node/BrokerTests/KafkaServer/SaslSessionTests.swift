@@ -30,7 +30,7 @@ struct SaslSessionTests {
 
     @Test(arguments: [0, 60_000])
     func `a session ends with its token, or earlier at the listener's limit`(_ limit: Int) throws {
-        let cluster = try SaslCluster { $0.maxSessionMilliseconds = limit }
+        let cluster = try SaslCluster { $0.maxSessionMilliseconds = Milliseconds(limit) }
         func lifetime(_ token: String) throws -> Int64 {
             try cluster.connect { client, _ in
                 try await client.logIn(.oauthBearer, "", token).sessionLifetimeMs

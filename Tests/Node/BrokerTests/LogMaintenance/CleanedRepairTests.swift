@@ -131,7 +131,7 @@ struct CleanedRepairTests {
             _ node: NodeID,
             _ operation: NodeOperation,
             _ payload: ByteRope,
-            within nanoseconds: Int64
+            within nanoseconds: Nanoseconds
         ) async throws(PeerCallError) -> ByteSlice { node == 2 ? bad : good }
     }
 

@@ -48,7 +48,7 @@ struct LongCallTests {
 
     private func call(
         _ payload: ByteSlice,
-        within timeout: Int64 = .seconds(200),
+        within timeout: Nanoseconds = .seconds(200),
         _ cancellation: Cancellation = Cancellation()
     ) throws -> TaskResult<Outcome> {
         let calls = try unwrap(cluster.machine(1).node).clients.inside.calls
@@ -70,7 +70,7 @@ struct LongCallTests {
     }
 
     private func waitingCall(
-        within timeout: Int64 = .seconds(200),
+        within timeout: Nanoseconds = .seconds(200),
         _ cancellation: Cancellation = Cancellation()
     ) throws -> TaskResult<Outcome> {
         let result = try call(ByteSlice("wait"), within: timeout, cancellation)

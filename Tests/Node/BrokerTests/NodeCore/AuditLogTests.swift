@@ -35,7 +35,7 @@ struct AuditLogTests {
         refuse(client("loud", at: "10.0.0.2"))
         audit.login(loud, mechanism: "PLAIN")
         expectEqual(sink.events.count, AuditLog.linesPerWindow + 3)
-        _ = simulation.run(for: AuditLog.windowNanoseconds + .seconds(1))
+        _ = simulation.run(for: AuditLog.windowNanoseconds.rawValue + .seconds(1))
         expectEqual(
             Array(sink.events.dropFirst(AuditLog.linesPerWindow + 3)),
             [AuditEvent(loud, .suppressed(.refused, count: 480))]
@@ -57,7 +57,7 @@ struct AuditLogTests {
 
     @Test func `clients beyond the table are counted together`() {
         for number in 0..<AuditLog.maxClients + 7 { refuse(client("u\(number)")) }
-        _ = simulation.run(for: AuditLog.windowNanoseconds + .seconds(1))
+        _ = simulation.run(for: AuditLog.windowNanoseconds.rawValue + .seconds(1))
         expectEqual(sink.events.count, AuditLog.maxClients + 1)
         expectEqual(sink.events.last?.details, .suppressed(.refused, count: 7))
     }

@@ -7,22 +7,27 @@ import Testing
 @testable import NodeCore
 
 struct TrustedTimeTests {
-    private static let (minute, hour, day): (Int64, Int64, Int64) = (60_000, 3_600_000, 86_400_000)
+    private static let (minute, hour, day): (Milliseconds, Milliseconds, Milliseconds) = (
+        60_000, 3_600_000, 86_400_000
+    )
     private static let start: ClusterTime = 1_750_000_000_000
 
     /// The true time, and by how much the reference is ahead of it.
-    private var (now, error): (ClusterTime, Int64) = (Self.start, 0)
+    private var (now, error): (ClusterTime, Milliseconds) = (Self.start, 0)
     private var trusted = TrustedTime(reference: WallTime(Self.start.rawValue))
 
     /// The reading of a system clock that is right.
     private var wall: WallTime { WallTime(now.rawValue) }
 
-    private mutating func run(for length: Int64, error: Int64? = nil) {
+    private mutating func run(for length: Milliseconds, error: Milliseconds? = nil) {
         (now, self.error) = (now + length, error ?? self.error)
         trusted.advance(by: length, to: wall + self.error)
     }
 
-    private mutating func restart(after length: Int64 = 1_000, error: Int64? = nil) throws {
+    private mutating func restart(
+        after length: Milliseconds = 1_000,
+        error: Milliseconds? = nil
+    ) throws {
         var writer = ByteWriter(capacity: 64)
         trusted.write(to: &writer)
         var reader = ByteReader(writer.finishContiguous())
@@ -32,13 +37,13 @@ struct TrustedTimeTests {
     }
 
     @Test(arguments: [30 * minute, 2 * hour])
-    mutating func `due times follow a step of the clock at once, but no jump`(step: Int64) {
+    mutating func `due times follow a step of the clock at once, but no jump`(step: Milliseconds) {
         struct Stopped: Clock {
             let monotonicNanoseconds: Int64 = 0
             let wallMilliseconds: Int64
         }
         run(for: 0, error: step)
-        let clock = ClusterClock(Stopped(wallMilliseconds: wall.rawValue + step))
+        let clock = ClusterClock(Stopped(wallMilliseconds: (wall + step).rawValue))
         clock.set(to: trusted, systemClock: .isReference)
         expectEqual(clock.now, now)
         expectEqual(clock.present, (step < Self.hour ? now + step : now))
@@ -46,7 +51,7 @@ struct TrustedTimeTests {
 
     @Test(arguments: [-400 * day, -2 * hour, 2 * hour, 400 * day])
     mutating func `a jump outlasts restarts and time, and ends when the clock is set right`(
-        jump: Int64
+        jump: Milliseconds
     ) throws {
         run(for: 1_000, error: jump)
         for _ in 0..<3 {
@@ -82,7 +87,7 @@ struct TrustedTimeTests {
 
     @Test(arguments: [(23 * hour, false), (3 * day, true), (400 * day, true)])
     mutating func `after a long downtime expiry waits for a day of running time`(
-        downtime: Int64,
+        downtime: Milliseconds,
         waits: Bool
     ) throws {
         try restart(after: downtime)
@@ -97,8 +102,9 @@ struct TrustedTimeTests {
     }
 
     @Test(arguments: [-400 * day, 10 * hour, 400 * day])
-    mutating func `a clock that is wrong at a start needs only to be set right`(jump: Int64) throws
-    {
+    mutating func `a clock that is wrong at a start needs only to be set right`(
+        jump: Milliseconds
+    ) throws {
         try restart(after: 5 * Self.hour, error: jump)
         run(for: Self.minute)
         expectEqual(trusted.isSettled, (jump == 10 * Self.hour))
@@ -134,7 +140,7 @@ struct TrustedTimeTests {
     }
 
     private func agreement(
-        _ peers: [(offset: Int64, trusted: TrustedTime?)],
+        _ peers: [(offset: Milliseconds, trusted: TrustedTime?)],
         of count: Int = 3
     ) -> ClockAgreement? {
         let readings = peers.map { ClockReading(wall: wall + $0.offset, trusted: $0.trusted) }

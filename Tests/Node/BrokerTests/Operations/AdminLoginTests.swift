@@ -64,7 +64,7 @@ struct `A login on the admin port` {
             }
             let took = platform.clock.monotonicNanoseconds - began
             let body: String? = if case .now(let response) = outcome { response.body } else { nil }
-            return (body, took >= NodeAdminAccess.failureDelayNanoseconds)
+            return (body, took >= NodeAdminAccess.failureDelayNanoseconds.rawValue)
         }
         expectTrue(try logIn("ada", "right") == ("User:ada", false))
         expectTrue(try logIn("ada", "wrong") == ("rejected", true))

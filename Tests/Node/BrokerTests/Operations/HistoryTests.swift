@@ -9,14 +9,14 @@ import Testing
 @testable import Operations
 
 struct HistoryTests {
-    private func interval(_ step: Int, milliseconds: Int64 = 5_000) -> SampleInterval {
+    private func interval(_ step: Int, milliseconds: Milliseconds = 5_000) -> SampleInterval {
         SampleInterval(time: WallTime(Int64(step) * 5_000), milliseconds: milliseconds, nodes: 3)
     }
 
     private func part(
         records: Int64,
         led: Int64,
-        milliseconds: Int64 = 5_000
+        milliseconds: Milliseconds = 5_000
     ) -> NodeHistory<TrafficFigures>.Sample {
         (
             interval(1, milliseconds: milliseconds),

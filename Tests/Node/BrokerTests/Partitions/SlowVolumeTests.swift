@@ -311,7 +311,11 @@ struct WriteRoundPolicyTests {
             if isOn {
                 inRounds += 1
                 rounds.beginRound()
-                rounds.endRound(bytes: rate * 250_000, queuedBytes: 5 << 20, .init(writing: step))
+                rounds.endRound(
+                    bytes: rate * 250_000,
+                    queuedBytes: 5 << 20,
+                    .init(writing: Nanoseconds(step))
+                )
             }
             isOn = rounds.update(isOn ? nil : backlog, now: MonotonicTime(now))
         }

@@ -186,7 +186,7 @@ struct ProducePacerTests {
             expectedWait: .seconds(5),
             flushedPerSecond: Double(flushed)
         )
-        expectEqual(cost, Int64.seconds(1))
+        expectEqual(cost, Nanoseconds.seconds(1))
     }
 
     @Test func `the rate of flushes is their recent average, and falls when they stop`() {

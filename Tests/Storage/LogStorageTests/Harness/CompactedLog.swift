@@ -19,7 +19,7 @@ final class CompactedLog: CleaningHost {
     var beforeStep: () throws -> Void = {}
     var now: ClusterTime = 10_000
 
-    init(seed: UInt64 = 1, segmentBytes: Int = 1 << 20, retention: Int64 = -1) throws {
+    init(seed: UInt64 = 1, segmentBytes: Int = 1 << 20, retention: Milliseconds = -1) throws {
         simulation = Simulation(seed: seed)
         disk = SimulatedFileSystem(simulation)
         configuration = LogConfiguration(

@@ -15,7 +15,7 @@ extension ClientSettings {
 
 extension ClusterClient {
     /// The minimum timeout for preparing a run, which new partitions need to elect their leaders.
-    static let setupTimeout = Int64.seconds(30)
+    static let setupTimeout = Nanoseconds.seconds(30)
 
     /// Runs `body` with the cluster of `address`, without a retry: a wrong address fails at once.
     static func with<Value>(
@@ -55,7 +55,7 @@ extension ClusterClient {
 
     /// Repeats `operation` while its error is retriable, for `timeout` from its first failure.
     func retrying<Value>(
-        for timeout: Int64,
+        for timeout: Nanoseconds,
         _ operation: () async throws(ClientError) -> Value
     ) async throws(ClientError) -> Value {
         var window = RetryWindow()

@@ -50,12 +50,12 @@ struct BenchSettings: Sendable {
     var recordsPerRequest: Int?
     var recordBytes = 100
     var records: Int?
-    var durationMilliseconds: Int?
+    var durationMilliseconds: Milliseconds?
     var acks: Int16 = -1
     var isIdempotent = false
     var rate: Double?
-    var lingerMilliseconds = 5
-    var retryTimeoutMilliseconds = 30_000
+    var lingerMilliseconds: Milliseconds = 5
+    var retryTimeoutMilliseconds: Milliseconds = 30_000
     var compression = Codec.none
     /// `nil` leaves it to the command.
     var cleanup: TopicCleanup?
@@ -92,13 +92,13 @@ struct BenchSettings: Sendable {
         if let recordsPerRequest { return recordsPerRequest }
         let fitting = max(1, batchBytes / (recordBytes + Self.recordOverhead))
         guard let rate, mode != .keyed else { return fitting }
-        let arriving = rate * Double(lingerMilliseconds) / 1e3 / Double(producers)
+        let arriving = rate * Double(lingerMilliseconds.rawValue) / 1e3 / Double(producers)
         return max(1, Int(min(Double(fitting), arriving)))
     }
 
     var measuresEndToEnd: Bool { mode == .roundTrip || mode == .keyed }
 
-    var retryTimeout: Int64 { .milliseconds(Int64(retryTimeoutMilliseconds)) }
+    var retryTimeout: Nanoseconds { retryTimeoutMilliseconds.inNanoseconds }
 
     /// Whether a run deletes the topics that it created, after producing or consuming this many
     /// records.
@@ -116,7 +116,7 @@ struct BenchSettings: Sendable {
     /// Ten seconds when neither a time nor a number of records was given; consumers stop at the
     /// end of the topic instead.
     var effectiveDuration: Int64? {
-        if let durationMilliseconds { return .milliseconds(Int64(durationMilliseconds)) }
+        if let durationMilliseconds { return .milliseconds(durationMilliseconds.rawValue) }
         return records == nil && mode != .consume ? .seconds(10) : nil
     }
 }

@@ -15,7 +15,7 @@ struct MachineLimits: Sendable {
     let platform: RealPlatform
 
     /// The duration of each measurement.
-    private var duration: Int64 { .milliseconds(Int64(settings.durationMilliseconds ?? 3_000)) }
+    private var duration: Int64 { .milliseconds(settings.durationMilliseconds?.rawValue ?? 3_000) }
 
     /// The two limits that a broker's figures are compared with.
     enum Limit: String, Sendable {

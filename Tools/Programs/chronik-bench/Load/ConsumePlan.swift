@@ -18,7 +18,7 @@ struct ConsumePlan: Sendable {
     let maxBytes: Int
     let maxPartitionBytes: Int
     let durationNanoseconds: Int64?
-    let retryTimeout: Int64
+    let retryTimeout: Nanoseconds
     let measuresEndToEnd: Bool
     /// The time between the departures of a batch's records; `nil` if they count as departing
     /// together.

@@ -126,7 +126,10 @@ final class Consumer: @unchecked Sendable {
         guard !isStopped else { return }
         positions[slot].failure = error
         if error.isRetriable,
-            positions[slot].retry.allowsRetry(at: context.now, timeout: plan.retryTimeout)
+            positions[slot].retry.allowsRetry(
+                at: MonotonicTime(context.now),
+                timeout: plan.retryTimeout
+            )
         {
             context.tally.retried(error.reason)
             unassigned.append(slot)

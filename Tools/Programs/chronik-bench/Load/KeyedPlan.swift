@@ -29,7 +29,7 @@ struct KeyedPlan: Sendable {
         duration = schedule == nil ? settings.effectiveDuration : nil
         spacing = schedule?.departure(of: 1, from: 0) ?? 0
         let filling = schedule?.departure(of: batchRecords - 1, from: 0) ?? 0
-        delay = min(filling, .milliseconds(Int64(settings.lingerMilliseconds)))
+        delay = min(filling, .milliseconds(settings.lingerMilliseconds.rawValue))
     }
 
     /// Nanoseconds from the start to a partition's record; `nil` if it has no such record.

@@ -174,7 +174,10 @@ final class KeyedProducer: @unchecked Sendable {
         guard !isFinished else { return }
         defer { wakeup.signal() }
         guard error.isRetriable,
-            partitions[index].retry.allowsRetry(at: context.now, timeout: plan.retryTimeout)
+            partitions[index].retry.allowsRetry(
+                at: MonotonicTime(context.now),
+                timeout: plan.retryTimeout
+            )
         else {
             hasGivenUp = true
             let records = context.tally.sentRecords - context.tally.records
@@ -211,7 +214,7 @@ final class KeyedProducer: @unchecked Sendable {
                 await link.wakeup.wait()
             } else if now < oldest + load.delay {
                 // A retry must not wait for the next record, which may be far away.
-                let moment = min(oldest + load.delay, now + RetryWindow.backoff)
+                let moment = min(oldest + load.delay, now + RetryWindow.backoff.rawValue)
                 if await pacer.sleep(until: moment) {
                     context.tally.lateness.record(context.now - moment)
                 }

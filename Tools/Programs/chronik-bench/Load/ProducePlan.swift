@@ -1,5 +1,6 @@
 import Compression
 import KafkaClient
+import Platform
 
 /// The work of all producers together.
 struct ProducePlan: Sendable {
@@ -13,7 +14,7 @@ struct ProducePlan: Sendable {
     let codec: Codec
     /// Whether consumers read each batch's send time from it.
     let measuresEndToEnd: Bool
-    let retryTimeout: Int64
+    let retryTimeout: Nanoseconds
     /// The number of records of all producers; `nil` to send until the time is over.
     let records: Int?
     let durationNanoseconds: Int64?

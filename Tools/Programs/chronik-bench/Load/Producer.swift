@@ -92,7 +92,7 @@ final class Producer: @unchecked Sendable {
     /// meets.
     func retryFailures(until departure: Int64) async {
         while inFlight > 0 || !awaitingRetry.isEmpty {
-            let spare = departure - context.now - RetryWindow.backoff
+            let spare = departure - context.now - RetryWindow.backoff.rawValue
             guard spare > 0 else { return }
             guard inFlight > 0 else {
                 await retry()
@@ -290,7 +290,7 @@ final class Producer: @unchecked Sendable {
     private func failed(_ batch: Batch, _ error: ClientError) {
         var batch = batch
         if !hasGivenUp, error.isRetriable,
-            batch.retry.allowsRetry(at: context.now, timeout: plan.retryTimeout)
+            batch.retry.allowsRetry(at: MonotonicTime(context.now), timeout: plan.retryTimeout)
         {
             context.tally.retried(error.reason)
             awaitingRetry.append(batch)

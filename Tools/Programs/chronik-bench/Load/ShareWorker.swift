@@ -7,7 +7,7 @@ import Synchronization
 /// A member of a share group that accepts what it acquires with its next fetch, without reading it.
 actor ShareWorker: LoopActor {
     /// Short, because the run's time includes the last fetch, which finds nothing.
-    private static let wait = Int64.milliseconds(50)
+    private static let wait = Nanoseconds.milliseconds(50)
 
     nonisolated let loop: EventLoop
 
@@ -63,7 +63,7 @@ actor ShareWorker: LoopActor {
                 let deliveries = try await consumer.poll(limit, wait: Self.wait)
                 tally.requests += 1
                 guard !deliveries.isEmpty else {
-                    guard now - progress.lastDelivery > timeout else { continue }
+                    guard now - progress.lastDelivery > timeout.rawValue else { continue }
                     throw .refused(.requestTimedOut, "the remaining records")
                 }
                 tally.latency.record(now - start)

@@ -194,7 +194,7 @@ struct LoadRun {
 
     /// Gives the consumers of a round trip time to get the last records, then ends them.
     private func drain(_ workers: [ConsumeWorker], until records: Int) async {
-        let deadline = now() + max(Self.drainTimeout, settings.retryTimeout)
+        let deadline = now() + max(Self.drainTimeout, settings.retryTimeout.rawValue)
         while await Self.sum(workers).distinctRecords < records && now() < deadline {
             await loop.sleep(nanoseconds: .milliseconds(2))
         }

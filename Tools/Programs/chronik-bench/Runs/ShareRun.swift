@@ -59,7 +59,7 @@ struct ShareRun {
             throw failure
         }
         let (processor, start) = (ProcessorTime.now(), platform.clock.monotonicNanoseconds)
-        let deadline = settings.durationMilliseconds.map { start + .milliseconds(Int64($0)) }
+        let deadline = settings.durationMilliseconds.map { start + .milliseconds($0.rawValue) }
         let progress = ShareLoadProgress(wanted: records, deadline: deadline ?? .max, now: start)
         let tallies = await each(of: workers) { await $0.run(progress) }
         return RunReport(

@@ -151,7 +151,7 @@ final class CachingLedger {
         }
         world.narrate("\(partition) may have lost records from \(offset) on")
         let offsets = offset..<offset + TopicWriteCaching.flushMessages
-        let age = .milliseconds(TopicWriteCaching.syncMilliseconds) + Self.slack
+        let age = TopicWriteCaching.syncMilliseconds.inNanoseconds.rawValue + Self.slack
         let since = world.faults.isDisjoint(with: Self.stalls) ? crash - age : .min
         lastLosses[partition] = offsets
         world.record(.cacheLoss(partition, offsets: offsets, since: since))

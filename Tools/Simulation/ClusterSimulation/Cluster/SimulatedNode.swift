@@ -135,7 +135,7 @@ final class SimulatedNode: MembershipObserver, @unchecked Sendable {
         var error = ClockError()
         guard clockError != 0, let time = node?.admin.clusterClock.present else { return error }
         let offset = time.rawValue - simulation.clock.wallMilliseconds
-        if abs(offset) <= ClusterClock.precision { error.note(offset: offset) }
+        if abs(offset) <= ClusterClock.precision.rawValue { error.note(offset: offset) }
         return error
     }
 
@@ -317,14 +317,14 @@ struct ClusterShape {
     var cacheBytesPerLoop: Int?
     var raft = RaftConfig()
     /// `nil` for the default.
-    var keepAlive: Int64?
+    var keepAlive: Nanoseconds?
     /// Topics without a retention of their own keep less on some nodes than on others.
     var keepsLittle: [Bool] = [false, false, false]
-    var retentionCheckMilliseconds: Int64 = 2_000
+    var retentionCheckMilliseconds: Milliseconds = 2_000
     /// The codec that all batches are stored in; those sent in another go to a worker.
     var codec: Codec?
     var cleaner = CleanerSettings()
-    var scrubIntervalMilliseconds: Int64 = 2_000
+    var scrubIntervalMilliseconds: Milliseconds = 2_000
     var directWrites = DirectWritePlan()
     var segmentWrites = SegmentWritePlan()
     var objectStorage: ObjectStoragePlan?
@@ -345,7 +345,7 @@ struct ClusterShape {
     var incarnation: UInt32 = 1
     /// The prefix of the cluster's host names, in a run with a link.
     var site: String?
-    var linkSyncMilliseconds: Int64?
+    var linkSyncMilliseconds: Milliseconds?
     /// The bucket of a swarm run, or of a link's source that is to be restored.
     var backupStore: (any ObjectStore)?
     /// The sizes and intervals for the ``backupStore``; `nil` for the defaults.
@@ -379,7 +379,7 @@ struct ClusterShape {
         shape.offsetsPartitions = Int32(1 + generator.below(3))
         shape.groupSnapshotRecords = [20, 200, 10_000][generator.below(3)]
         shape.raft.maxMessageBytes = [1_024, 4_096, 1 << 20, 1 << 20][generator.below(4)]
-        let checks: [Int64] = isLong ? [2_000, 8_000, 60_000] : [500, 2_000, 8_000]
+        let checks: [Milliseconds] = isLong ? [2_000, 8_000, 60_000] : [500, 2_000, 8_000]
         shape.retentionCheckMilliseconds = checks[generator.below(checks.count)]
         if generator.chance(1, in: 3) {
             shape.keepsLittle = shape.keepsLittle.map { _ in generator.chance(1, in: 2) }
@@ -391,7 +391,7 @@ struct ClusterShape {
             let ticks =
                 plan.hasNights ? [200, 400, 1_000, 1_000, 1_000] : [50, 100, 200, 400, 1_000]
             shape.raft.tickMilliseconds = ticks[generator.below(ticks.count)]
-            let least: Int64? = plan.hasNights ? .seconds(3) : nil
+            let least: Nanoseconds? = plan.hasNights ? .seconds(3) : nil
             shape.keepAlive = [least, .seconds(3), .seconds(10), .seconds(10)][generator.below(4)]
         }
         shape.raft.promotionLag = generator.chance(1, in: 2) ? 10 : 1_000

@@ -198,7 +198,7 @@ package final class LinkRun: @unchecked Sendable {
         try stopSource()
         if plan.failsOverInSync {
             try awaitConvergence()
-            pass(.milliseconds(3 * (plan.targetShape.linkSyncMilliseconds ?? 0)))
+            pass(.milliseconds(3 * (plan.targetShape.linkSyncMilliseconds?.rawValue ?? 0)))
         }
         guard plan.cutOver == .promotion else { return }
         // Otherwise the promotion itself must bring what the last round has not.

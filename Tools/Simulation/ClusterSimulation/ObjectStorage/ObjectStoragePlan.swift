@@ -14,12 +14,12 @@ struct ObjectStoragePlan {
     static let allPoints = 1_000
 
     private let uploadBytes: Int
-    private let uploadInterval: Int64
+    private let uploadInterval: Milliseconds
     private let blockBytes: Int
     private let cacheBytes: Int
-    private let recoveryInterval: Int64
+    private let recoveryInterval: Milliseconds
     private let fewPoints: Int
-    let silenceMilliseconds: Int64
+    let silenceMilliseconds: Milliseconds
     let pageKeys: Int
     /// The broker-wide settings; if there are any, all topics are tiered by them.
     let brokerConfigs: [CompactionPlan.Config]

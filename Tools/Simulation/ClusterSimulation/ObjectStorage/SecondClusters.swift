@@ -49,7 +49,7 @@ final class SecondClusters: @unchecked Sendable {
             points = 0
             let machines = kind == .rehearsals ? startRehearsal() : startCopies()
             // A copy's probation is half of this.
-            _ = world.simulation.run(for: .milliseconds(plan.silenceMilliseconds)) {
+            _ = world.simulation.run(for: .milliseconds(plan.silenceMilliseconds.rawValue)) {
                 kind == .rehearsals && points >= 2
             }
             backups.awaitPoint()

@@ -49,7 +49,7 @@ struct SecurityPlan {
     func secure(_ settings: inout Node.Settings) {
         let address = SocketAddress(host: settings.broker.listen.host, port: Self.saslPort)
         var listener = ListenerSettings(.saslPlaintext, address: address)
-        listener.sasl.maxSessionMilliseconds = sessionMilliseconds
+        listener.sasl.maxSessionMilliseconds = Milliseconds(sessionMilliseconds)
         listener.sasl.mechanisms.append(.oauthBearer)
         settings.broker.listeners.append(listener)
         settings.tokenValidator = SimulatedProvider()

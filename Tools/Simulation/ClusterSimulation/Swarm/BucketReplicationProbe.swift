@@ -111,7 +111,7 @@ final class BucketReplicationProbe: @unchecked Sendable {
     /// A follower in the leader's rack lets a batch commit while the others wait for its window.
     private func awaitFollowers() async {
         while openBatches > 0 { await rest() }
-        let window = Int64.milliseconds(replication.plan.settings.windowMilliseconds)
+        let window = replication.plan.settings.windowMilliseconds.inNanoseconds.rawValue
         for _ in 0...window / Self.pace + 2 { await rest() }
     }
 

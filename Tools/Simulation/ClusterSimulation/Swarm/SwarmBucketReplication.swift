@@ -102,7 +102,7 @@ final class SwarmBucketReplication: @unchecked Sendable {
 
     /// An object needs two listings, and the first may just have missed it.
     private func checkSwept() async throws(Abandoned) {
-        let (old, sweep) = (objects.keys, Int64.milliseconds(plan.settings.sweepMilliseconds))
+        let (old, sweep) = (objects.keys, plan.settings.sweepMilliseconds.inNanoseconds.rawValue)
         let deadline = site.now + 3 * sweep + ReplicationObjects.hang
         try await site.eventually(.objectLeaked) {
             let left = objects.keys

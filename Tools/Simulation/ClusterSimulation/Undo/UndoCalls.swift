@@ -35,7 +35,7 @@ struct UndoCalls {
 
     private static let timeout = Int64.seconds(8)
     /// How long a node waits for the end of an undo or a purge.
-    private static let wait = Int64.milliseconds(500)
+    private static let wait = Nanoseconds.milliseconds(500)
 
     let client: SimulatedClient
 

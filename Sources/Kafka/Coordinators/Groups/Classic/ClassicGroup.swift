@@ -9,8 +9,8 @@ struct ClassicMember {
     var instanceID: String?
     var clientID: String
     var clientHost: String
-    var sessionTimeout: Int64
-    var rebalanceTimeout: Int64
+    var sessionTimeout: Milliseconds
+    var rebalanceTimeout: Milliseconds
     /// In the member's order of preference.
     var protocols: [(name: String, metadata: ByteSlice)]
     var assignment = ByteSlice()
@@ -89,12 +89,12 @@ final class ClassicGroup {
     /// The wait of a group that was empty for its first members.
     struct InitialDelay {
         /// The milliseconds by which the wait may still be extended.
-        let remaining: Int64
+        let remaining: Milliseconds
         var hasNewMember = false
     }
 
-    /// The clients' default session timeout, in milliseconds.
-    static let removalNoticeTime: Int64 = 45_000
+    /// The clients' default session timeout.
+    static let removalNoticeTime: Milliseconds = 45_000
 
     let id: String
     var state = State.empty
@@ -152,7 +152,8 @@ final class ClassicGroup {
     /// group its protocol, so that the next coordinator knows at least this much.
     var expectsRemovedMembers: Bool {
         state == .empty && protocolName != nil
-            && (clusterTime().rawValue &- stateSince.rawValue).magnitude < Self.removalNoticeTime
+            && (clusterTime().rawValue &- stateSince.rawValue).magnitude
+                < Self.removalNoticeTime.rawValue
     }
 
     func member(_ id: String) -> ClassicMember? { members[id] }
@@ -243,7 +244,7 @@ final class ClassicGroup {
         pendingMembers.isEmpty && members.haveAllJoined
     }
 
-    var longestRebalanceTimeout: Int64 { members.map(\.rebalanceTimeout).max() ?? 0 }
+    var longestRebalanceTimeout: Milliseconds { members.map(\.rebalanceTimeout).max() ?? 0 }
 
     /// The topics the members of a group of consumers subscribe to; `nil` when that is not known.
     var subscribedTopics: Set<String>? {

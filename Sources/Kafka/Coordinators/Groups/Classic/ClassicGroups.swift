@@ -82,8 +82,8 @@ final class ClassicGroups {
                 instanceID: entry.groupInstanceId,
                 clientID: entry.clientId,
                 clientHost: entry.clientHost,
-                sessionTimeout: Int64(entry.sessionTimeout),
-                rebalanceTimeout: Int64(entry.rebalanceTimeout),
+                sessionTimeout: Milliseconds(entry.sessionTimeout),
+                rebalanceTimeout: Milliseconds(entry.rebalanceTimeout),
                 protocols: [(value.protocol ?? "", entry.subscription)],
                 assignment: entry.assignment,
                 // Only the leader tracks sessions.

@@ -74,7 +74,7 @@ struct ClassicJoin {
             addMember(joining, group, id: id, &effects)
             return nil
         }
-        group.addPending(id, until: joining.now + Int64(request.sessionTimeoutMs))
+        group.addPending(id, until: joining.now + Milliseconds(request.sessionTimeoutMs))
         effects.replies.append(
             (joining.token, .joinFailure(.memberIdRequired, memberID: id))
         )
@@ -155,7 +155,7 @@ struct ClassicJoin {
                 )
             }
             member.protocols = joining.ownProtocols
-            member.sessionTimeout = Int64(joining.request.sessionTimeoutMs)
+            member.sessionTimeout = Milliseconds(joining.request.sessionTimeoutMs)
             member.rebalanceTimeout = joining.rebalanceTimeout
             member.clientID = joining.client.clientID
             member.clientHost = joining.client.host

@@ -200,7 +200,7 @@ struct ClassicRebalance {
     }
 
     /// Milliseconds between checks of a write that the group waits for.
-    private static let writePause: Int64 = 100
+    private static let writePause: Milliseconds = 100
 
     /// Ends or extends the join phase at its deadline.
     func joinDeadlinePassed(_ group: ClassicGroup, _ now: Uptime, _ effects: inout GroupEffects) {

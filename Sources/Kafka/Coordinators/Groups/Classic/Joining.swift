@@ -45,7 +45,7 @@ struct Joining {
     func refusal(by settings: GroupSettings) -> ErrorCode? {
         guard GroupRecords.isValid(groupID: request.groupId) else { return .invalidGroupId }
         guard isOfSaneSize && hasStorableNames else { return .invalidRequest }
-        let session = Int64(request.sessionTimeoutMs)
+        let session = Milliseconds(request.sessionTimeoutMs)
         let isAllowed =
             session >= settings.options.minSessionTimeout
             && session <= settings.options.maxSessionTimeout
@@ -53,9 +53,9 @@ struct Joining {
     }
 
     /// Version 0 knew only the session timeout.
-    var rebalanceTimeout: Int64 {
+    var rebalanceTimeout: Milliseconds {
         request.rebalanceTimeoutMs < 0
-            ? Int64(request.sessionTimeoutMs) : Int64(request.rebalanceTimeoutMs)
+            ? Milliseconds(request.sessionTimeoutMs) : Milliseconds(request.rebalanceTimeoutMs)
     }
 
     /// Clients list only a few protocols, and each is compared with those of all members.
@@ -90,11 +90,11 @@ struct Joining {
             instanceID: request.groupInstanceId,
             clientID: client.clientID,
             clientHost: client.host,
-            sessionTimeout: Int64(request.sessionTimeoutMs),
+            sessionTimeout: Milliseconds(request.sessionTimeoutMs),
             rebalanceTimeout: rebalanceTimeout,
             protocols: ownProtocols,
             awaitingJoin: token,
-            sessionDeadline: now + Int64(request.sessionTimeoutMs)
+            sessionDeadline: now + Milliseconds(request.sessionTimeoutMs)
         )
     }
 }

@@ -6,10 +6,10 @@ import Platform
 
 /// One ConsumerGroupHeartbeat: a member joins, reports what it owns, or leaves.
 struct ConsumerHeartbeat {
-    /// The heartbeat interval, in milliseconds, while a member's pattern is being resolved.
-    private static let patternPollInterval: Int64 = 500
+    /// The heartbeat interval while a member's pattern is being resolved.
+    private static let patternPollInterval: Milliseconds = 500
     /// The minimum heartbeat interval while an assignment is postponed.
-    private static let leastInterval: Int64 = 50
+    private static let leastInterval: Milliseconds = 50
 
     let request: ConsumerGroupHeartbeatRequest
     let client: GroupClient
@@ -118,12 +118,12 @@ struct ConsumerHeartbeat {
             after: draft.group.assignment(of: member)
         )
         // A member that waits for the coordinator's own work comes back when that is done.
-        var interval = Int64(draft.settings.heartbeatInterval)
+        var interval = Milliseconds(draft.settings.heartbeatInterval)
         if let delay { interval = min(interval, max(delay, Self.leastInterval)) }
         if let pattern = subscription.pattern, draft.group.resolvedPatterns[pattern] == nil {
             interval = min(interval, Self.patternPollInterval)
         }
-        response.heartbeatIntervalMs = Int32(interval)
+        response.heartbeatIntervalMs = Int32(interval.rawValue)
         groups.commit(draft, for: caller, now: now, &effects) { [response] effects, now in
             groups.renewSession(of: member, in: request.groupId, now: now)
             if let pattern = subscription.pattern, let topics = client.topics {

@@ -42,8 +42,8 @@ struct TopicsVersion: Equatable {
 
 /// When to resolve the patterns of one group again.
 struct PatternRefresh {
-    /// The minimum time between two resolutions, in milliseconds.
-    private static let interval: Int64 = 1_000
+    /// The minimum time between two resolutions.
+    private static let interval: Milliseconds = 1_000
 
     private enum State {
         case idle(notBefore: Uptime)

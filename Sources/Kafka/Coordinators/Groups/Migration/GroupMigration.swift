@@ -207,9 +207,9 @@ extension ConsumerGroupMemberMetadataValue {
         rackId = embedded.rackId == "" ? nil : embedded.rackId
         (clientId, clientHost) = (member.clientID, member.clientHost)
         subscribedTopicNames = Set(embedded.topics).sorted()
-        rebalanceTimeoutMs = Int32(clamping: member.rebalanceTimeout)
+        rebalanceTimeoutMs = Int32(clamping: member.rebalanceTimeout.rawValue)
         var classic = ClassicMemberMetadata()
-        classic.sessionTimeoutMs = Int32(clamping: member.sessionTimeout)
+        classic.sessionTimeoutMs = Int32(clamping: member.sessionTimeout.rawValue)
         classic.supportedProtocols = member.protocols.map { name, metadata in
             var entry = ClassicProtocol()
             (entry.name, entry.metadata) = (name, metadata)

@@ -14,7 +14,11 @@ package struct CommittedOffset: Equatable, Sendable {
     package var expireTimestamp: ClusterTime?
 
     /// Whether its own retention time is over, or without one the broker's, counted from `start`.
-    func isExpired(at now: ClusterTime, retention: Int64, since start: ClusterTime = .min) -> Bool {
+    func isExpired(
+        at now: ClusterTime,
+        retention: Milliseconds,
+        since start: ClusterTime = .min
+    ) -> Bool {
         if let expireTimestamp { return now >= expireTimestamp }
         return max(start, commitTimestamp) < now - retention
     }

@@ -66,10 +66,9 @@ package struct GroupUpdate: Sendable, Equatable {
 
 /// Reads and changes a shard's offsets for a link.
 package struct FollowedOffsets {
-    /// In milliseconds.
-    static let refreshInterval: Int64 = 3_600_000
+    static let refreshInterval: Milliseconds = 3_600_000
     /// So that a job that keeps committing here does not make an act in each round.
-    private static let millisecondsBetweenActs: Int64 = 900_000
+    private static let millisecondsBetweenActs: Milliseconds = 900_000
 
     private let shard: GroupCoordinatorShard
 

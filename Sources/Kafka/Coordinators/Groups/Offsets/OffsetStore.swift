@@ -27,7 +27,7 @@ final class OffsetStore {
     private static let maxRepeatedNameBytes = 32 << 20
 
     /// An offset of this age whose topic is unknown belongs to a deleted topic.
-    private static let unknownTopicTimeout: Int64 = 3_600_000
+    private static let unknownTopicTimeout: Milliseconds = 3_600_000
 
     private unowned let context: GroupContext
     private(set) var table = OffsetTable()
@@ -402,7 +402,7 @@ final class OffsetStore {
     func expired(
         of group: String,
         usage: GroupUsage,
-        retention: Int64,
+        retention: Milliseconds,
         isKnown: (_ topic: String, _ id: KafkaUUID) -> Bool
     ) -> [CoordinatorRecord] {
         let now = context.clusterTime()

@@ -24,7 +24,7 @@ protocol ReconciledGroups: AnyObject {
 
 extension ReconciledGroups {
     /// Milliseconds until a removal whose write failed is tried again.
-    private static var retryDelay: Int64 { 1_000 }
+    private static var retryDelay: Milliseconds { 1_000 }
 
     subscript(id: String) -> Draft.Group? { table[id]?.group }
 
@@ -71,7 +71,8 @@ extension ReconciledGroups {
     ///
     /// - Returns: The milliseconds until a postponed target assignment is due.
     @discardableResult
-    func updateTarget(_ draft: inout Draft, notBefore: Uptime = .min, now: Uptime) -> Int64? {
+    func updateTarget(_ draft: inout Draft, notBefore: Uptime = .min, now: Uptime) -> Milliseconds?
+    {
         let entry = table[draft.group.id]
         let topics = TopicsVersion(draft.image)
         draft.updateEpoch(checksTopics: entry?.timers.checkedTopics != topics)
@@ -80,7 +81,7 @@ extension ReconciledGroups {
         guard draft.group.epoch != draft.group.targetEpoch else { return nil }
         var due = notBefore
         if let last = entry?.timers.lastAssignment, !draft.group.targets.isEmpty {
-            due = max(due, last + Int64(draft.assignmentInterval))
+            due = max(due, last + Milliseconds(draft.assignmentInterval))
         }
         if due > now { return due - now }
         draft.computeTarget(clusterTime: context.clusterTime())
@@ -201,7 +202,7 @@ extension ReconciledGroups {
 
     func renewSession(of member: String, in id: String, now: Uptime) {
         guard let entry = table[id], let metadata = entry.group.members[member] else { return }
-        let deadline = now + Int64(sessionTimeout(of: metadata, in: id))
+        let deadline = now + Milliseconds(sessionTimeout(of: metadata, in: id))
         entry.timers.deadlines[member, default: .init(session: deadline)].session = deadline
         context.earliest.note(deadline)
     }
@@ -210,7 +211,7 @@ extension ReconciledGroups {
     func startRebalanceTimer(of member: String, in id: String, restarts: Bool, now: Uptime) {
         guard let entry = table[id], let metadata = entry.group.members[member] else { return }
         guard restarts || entry.timers.deadlines[member]?.rebalance == .max else { return }
-        let deadline = now + Int64(max(0, metadata.rebalanceTimeoutMs))
+        let deadline = now + Milliseconds(max(0, metadata.rebalanceTimeoutMs))
         entry.timers.deadlines[member]?.rebalance = deadline
         context.earliest.note(deadline)
     }

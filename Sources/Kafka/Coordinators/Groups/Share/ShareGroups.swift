@@ -66,9 +66,9 @@ final class ShareGroups {
     }
 
     /// Milliseconds between attempts to reach a leader; the longest is also for a failed write.
-    private static let retryDelays: ClosedRange<Int64> = 50...1_000
+    private static let retryDelays: ClosedRange<Milliseconds> = 50...1_000
     /// Milliseconds that a request waits for the partitions' leaders.
-    static let waitTimeout: Int64 = 15_000
+    static let waitTimeout: Milliseconds = 15_000
     /// Each partition of a group stores its id.
     static let maxGroupIDBytes = GroupConfigurationKey.maxGroupIDBytes
 
@@ -346,7 +346,7 @@ final class ShareGroups {
     func renewSession(of member: String, in id: String, now: Uptime) {
         guard let entry = entries[id] else { return }
         guard entry.group.members[member] != nil else { return entry.deadlines[member] = nil }
-        let deadline = now + Int64(configuration(of: id).timers.sessionTimeout)
+        let deadline = now + Milliseconds(configuration(of: id).timers.sessionTimeout)
         entry.deadlines[member] = deadline
         context.earliest.note(deadline)
     }

@@ -9,10 +9,10 @@ import Platform
 /// partitions. The second has the member's assignment, computed from what is committed by then.
 /// Nothing is revoked, because the partitions' leaders lock each record for one member.
 struct ShareHeartbeat {
-    /// The heartbeat intervals, in milliseconds, while partitions are starting.
-    private static let pollInterval: (idle: Int64, working: Int64) = (100, 1_000)
+    /// The heartbeat intervals while partitions are starting.
+    private static let pollInterval: (idle: Milliseconds, working: Milliseconds) = (100, 1_000)
     /// The minimum heartbeat interval while an assignment is postponed.
-    private static let leastInterval: Int64 = 50
+    private static let leastInterval: Milliseconds = 50
 
     private static var unreadableConfiguration: GroupRefusal {
         GroupRefusal(
@@ -168,10 +168,10 @@ struct ShareHeartbeat {
     private func assign(in entry: ShareGroups.Entry, _ effects: inout GroupEffects, now: Uptime) {
         let (group, image) = (entry.group, groups.context.image())
         let timers = groups.configuration(of: id).timers
-        var interval = Int64(timers.heartbeatInterval)
+        var interval = Milliseconds(timers.heartbeatInterval)
         var target = entry.target ?? Self.target(of: group, after: nil, image, now: now)
         if target.epoch != group.epoch || target.topics != TopicsVersion(image) {
-            let delay = target.computedAt + Int64(timers.assignmentInterval) - now
+            let delay = target.computedAt + Milliseconds(timers.assignmentInterval) - now
             if delay > 0, target.members.values.contains(where: { !$0.isEmpty }) {
                 interval = min(interval, max(delay, Self.leastInterval))
             } else {
@@ -251,11 +251,13 @@ struct ShareHeartbeat {
         )
     }
 
-    private func response(_ given: ShareAssignment, interval: Int64) -> ShareGroupHeartbeatResponse
-    {
+    private func response(
+        _ given: ShareAssignment,
+        interval: Milliseconds
+    ) -> ShareGroupHeartbeatResponse {
         var response = ShareGroupHeartbeatResponse()
         (response.memberId, response.memberEpoch) = (member, given.epoch.rawValue)
-        response.heartbeatIntervalMs = Int32(interval)
+        response.heartbeatIntervalMs = Int32(interval.rawValue)
         // Clients send their subscription again after an error.
         guard memberEpoch != given.epoch || request.subscribedTopicNames != nil else {
             return response

@@ -2,6 +2,7 @@ import Bytes
 import ClusterMetadata
 import KafkaMessages
 import KafkaProtocol
+import Platform
 
 /// The coordinator's view of a share group's delivery state in the partitions of one topic.
 ///
@@ -82,7 +83,7 @@ extension ShareTopic {
                 case .starting(.latest): (2, 0)
                 case .starting(.earliest): (3, 0)
                 case .starting(.offset(let offset)): (4, offset.rawValue)
-                case .starting(.duration(let milliseconds)): (5, milliseconds)
+                case .starting(.duration(let milliseconds)): (5, milliseconds.rawValue)
                 case .restoring: (6, 0)
                 }
             writer.write(index)
@@ -111,7 +112,7 @@ extension ShareTopic {
                 case 2: .starting(.latest)
                 case 3: .starting(.earliest)
                 case 4: .starting(.offset(Offset(number)))
-                case 5: .starting(.duration(milliseconds: number))
+                case 5: .starting(.duration(milliseconds: Milliseconds(number)))
                 case 6: .restoring(try SavedDelivery(from: &reader))
                 default: throw .unsupportedVersion(Int16(code))
                 }

@@ -58,7 +58,9 @@ final class StreamsGroups: ReconciledGroups {
 
     /// When the group may be assigned, if the draft is about to take a heartbeat.
     func firstAssignment(for draft: StreamsDraft, now: Uptime) -> Uptime {
-        if draft.group.isEmpty { return now + Int64(draft.configuration.initialRebalanceDelayMs) }
+        if draft.group.isEmpty {
+            return now + Milliseconds(draft.configuration.initialRebalanceDelayMs)
+        }
         return table[draft.group.id]?.state.firstAssignment ?? .min
     }
 

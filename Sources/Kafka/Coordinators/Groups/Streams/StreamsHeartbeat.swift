@@ -8,7 +8,7 @@ struct StreamsHeartbeat {
     private typealias Response = StreamsGroupHeartbeatResponse
 
     /// The minimum heartbeat interval while an assignment is postponed.
-    private static let leastInterval: Int64 = 50
+    private static let leastInterval: Milliseconds = 50
 
     let request: StreamsGroupHeartbeatRequest
     let client: GroupClient
@@ -198,16 +198,20 @@ struct StreamsHeartbeat {
 
     // MARK: The response
 
-    private func response(from draft: StreamsDraft, delay: Int64?, withTasks: Bool) -> Response {
+    private func response(
+        from draft: StreamsDraft,
+        delay: Milliseconds?,
+        withTasks: Bool
+    ) -> Response {
         let assignment = draft.group.assignment(of: member)
         var response = Response()
         (response.memberId, response.memberEpoch) = (member, assignment.epoch.rawValue)
-        var interval = Int64(draft.configuration.timers.heartbeatInterval)
+        var interval = Milliseconds(draft.configuration.timers.heartbeatInterval)
         // Streams gives up on missing source topics after two of these intervals.
         if let delay, draft.layout?.failure?.code != .missingSourceTopics {
             interval = min(interval, max(delay, Self.leastInterval))
         }
-        response.heartbeatIntervalMs = Int32(interval)
+        response.heartbeatIntervalMs = Int32(interval.rawValue)
         response.taskOffsetIntervalMs = draft.configuration.taskOffsetIntervalMs
         response.acceptableRecoveryLag = draft.configuration.acceptableRecoveryLag
         // Never null, which would leave the member with its last statuses (KAFKA-19945).

@@ -29,7 +29,7 @@ package struct GroupRewind {
     /// The author of a rewind in the list of acts.
     package static let principal = "undo:topic"
     /// Milliseconds for which a classic group waits for a topic that returns.
-    private static let maxJoinDelay: Int64 = 15_000
+    private static let maxJoinDelay: Milliseconds = 15_000
 
     private unowned let shard: GroupCoordinatorShard
 
@@ -335,7 +335,7 @@ package struct GroupRewind {
             return group.members.map { .init(classic: $0.id, sessionTimeoutMs: $0.sessionTimeout) }
         }
         return (group.committed?.members ?? []).map {
-            .init(classic: $0.memberId, sessionTimeoutMs: Int64($0.sessionTimeout))
+            .init(classic: $0.memberId, sessionTimeoutMs: Milliseconds($0.sessionTimeout))
         }
     }
 

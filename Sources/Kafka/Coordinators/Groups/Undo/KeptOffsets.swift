@@ -14,7 +14,7 @@ final class KeptOffsets {
 
     /// Milliseconds for which a return is remembered: a leader whose metadata lags behind the undo
     /// would take the offsets away again.
-    private static let returnLifetime: Int64 = 86_400_000
+    private static let returnLifetime: Milliseconds = 86_400_000
 
     private unowned let context: GroupContext
     private unowned let live: OffsetStore

@@ -30,7 +30,7 @@ struct OutsideCommits {
     /// Forward commits of a run that are acts of their own.
     private static let separateCommits = 8
     /// Milliseconds without a commit that end a run.
-    private static let runTimeout: Int64 = 900_000
+    private static let runTimeout: Milliseconds = 900_000
     /// Each commit of a further connection is an act.
     private static let maxRuns = 16_384
 

@@ -1,5 +1,6 @@
 import Bytes
 import KafkaMessages
+import Platform
 
 /// A former member that may still commit; from feature level 6 on, a record of `__consumer_offsets`.
 struct RemovedMember: Sendable, Equatable {
@@ -12,7 +13,7 @@ struct RemovedMember: Sendable, Equatable {
     }
 
     /// A client may ask for a rebalance timeout of weeks.
-    private static let maxFenceMs: Int64 = 3_600_000
+    private static let maxFenceMs: Milliseconds = 3_600_000
 
     let id: String
     /// It joins again under another id, and may commit without any before that.
@@ -20,11 +21,11 @@ struct RemovedMember: Sendable, Equatable {
     /// A transaction that names no member may commit its positions.
     var ownsPartitions: Bool
     /// For how long its commits are refused at most.
-    let fenceMs: Int64
+    let fenceMs: Milliseconds
 }
 
 extension RemovedMember {
-    init(classic id: String, sessionTimeoutMs: Int64) {
+    init(classic id: String, sessionTimeoutMs: Milliseconds) {
         self.init(
             id: id,
             isClassic: true,
@@ -36,12 +37,12 @@ extension RemovedMember {
     /// Java's client keeps its positions until the application polls, which it may delay for the
     /// rebalance timeout.
     init(id: String, _ member: some GroupMember, ownsPartitions: Bool, sessionTimeoutMs: Int32) {
-        let delay = member.isClassic ? 0 : Int64(max(0, member.rebalanceTimeoutMs))
+        let delay = member.isClassic ? 0 : Milliseconds(max(0, member.rebalanceTimeoutMs))
         self.init(
             id: id,
             isClassic: member.isClassic,
             ownsPartitions: ownsPartitions,
-            fenceMs: min(Int64(sessionTimeoutMs) + delay, Self.maxFenceMs)
+            fenceMs: min(Milliseconds(sessionTimeoutMs) + delay, Self.maxFenceMs)
         )
     }
 

@@ -40,7 +40,7 @@ actor AwaitedCuts<State: Sendable>: LoopActor {
         entries.append(Entry(state: state, cut: cut, time: loop.clock.monotonic))
         guard entries.count > Self.maxCount else { return }
         // Drop the entry whose neighbours are closest in time, so the rest stay evenly spread.
-        func gap(_ index: Int) -> Int64 { entries[index + 1].time - entries[index - 1].time }
+        func gap(_ index: Int) -> Nanoseconds { entries[index + 1].time - entries[index - 1].time }
         entries.remove(at: (1..<Self.maxCount).min { gap($0) < gap($1) } ?? 1)
     }
 

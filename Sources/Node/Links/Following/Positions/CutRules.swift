@@ -25,7 +25,7 @@ struct CutRules {
     }
 
     /// Longer than an election: a partition whose replicas are lost must not stop all positions.
-    static let leaderlessTime = Int64.seconds(10)
+    static let leaderlessTime = Nanoseconds.seconds(10)
 
     private static let exclusion = "if no consumer writes to it, exclude it from the link"
 
@@ -51,7 +51,7 @@ struct CutRules {
         of topics: [SourceTopic],
         goals: [TopicPartition: Goal],
         reports: [TopicPartition: MirrorReport],
-        age: Int64
+        age: Nanoseconds
     ) -> [SourceCut.HoldUp] {
         topics.filter(covers).compactMap { topic in
             let known = mirror(named: topic.name)

@@ -12,9 +12,9 @@ import Platform
 /// a planned promotion needs no cut, because the source has stopped and the mirrors have all of it.
 actor FollowedPositions: LoopActor, FollowedState {
     /// A link that keeps up reaches a cut in this time, and need not wait for the next round.
-    private static let copyTime = Int64.milliseconds(100)
+    private static let copyTime = Nanoseconds.milliseconds(100)
     /// How long a failover waits for a source that may be gone.
-    private static let lastLookTime = Int64.seconds(1)
+    private static let lastLookTime = Nanoseconds.seconds(1)
 
     nonisolated let loop: EventLoop
     nonisolated let kind = StateKind.positions
@@ -140,7 +140,7 @@ actor FollowedPositions: LoopActor, FollowedState {
         let first = await cuts.takeReached(in: scope)
         markSafe(first)
         guard let holdUp = first.holdUp, !holdUp.needsOperator else { return first }
-        await loop.sleep(nanoseconds: Self.copyTime)
+        await loop.sleep(for: Self.copyTime)
         var second = await cuts.takeReached(in: scope)
         markSafe(second)
         second.reached = second.reached ?? first.reached
@@ -191,7 +191,7 @@ actor FollowedPositions: LoopActor, FollowedState {
             return
         }
         let done = Signal()
-        let timer = loop.schedule(after: Self.lastLookTime) { done.fire() }
+        let timer = loop.schedule(in: Self.lastLookTime) { done.fire() }
         _ = Task(executorPreference: loop) {
             // The source is often gone; the cuts of earlier rounds then decide.
             try? await self.readOnceMore(of: link, in: context)

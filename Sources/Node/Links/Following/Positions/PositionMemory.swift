@@ -14,7 +14,7 @@ struct PositionMemory {
     }
 
     /// How long such a group is remembered after its last commit here.
-    private static let localCommitTime = Int64.seconds(300)
+    private static let localCommitTime = Nanoseconds.seconds(300)
 
     /// The positions that the last round read, updated with what the link has imported since.
     private(set) var lastRound = ObservedPositions()

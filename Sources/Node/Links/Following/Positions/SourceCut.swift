@@ -32,7 +32,7 @@ actor SourceCut: LoopActor {
     nonisolated let topics: [SourceTopic]
     private let readAt: MonotonicTime
     /// The nanoseconds from the first read of the goals to the latest successful one.
-    private var age: Int64 = 0
+    private var age: Nanoseconds = 0
     private var goals: [TopicPartition: CutRules.Goal]
 
     init(in scope: ComparisonScope) async throws(ClientError) {

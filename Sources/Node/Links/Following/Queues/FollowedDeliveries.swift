@@ -25,7 +25,7 @@ actor FollowedDeliveries: LoopActor, FollowedState {
 
     /// The pause before a round retries a read that Kafka has refused, since Kafka logs each
     /// refusal.
-    private static let refusalPause = Int64.seconds(600)
+    private static let refusalPause = Nanoseconds.seconds(600)
 
     nonisolated let loop: EventLoop
     nonisolated var kind: StateKind { .deliveryState }

@@ -99,7 +99,7 @@ struct MissingRecords: Sendable {
         where SourceRetention.isReached(bytes, by: reports[id]?.contents.retainedBytes ?? 0) {
             findings[id]?.cause = .expired
         }
-        guard let age = Int64(value("retention.ms")), age >= 0 else { return }
+        guard let age = Milliseconds(value("retention.ms")), age >= 0 else { return }
         let time = SourceRetention.oldestTimestamp(retainedFor: age, now: now)
         for (id, first) in try await lookUp(.time(time), of: partitions, at: source) {
             findings[id]?.excuse(before: first, as: .expired)

@@ -24,8 +24,8 @@ struct LetterRequeue: ConsoleChange {
     private static let maxBytes = 32 << 20
     /// Keeps the plan's id within a request's body.
     private static let maxPartitions = 64
-    private static let surveyTimeout = Int64.seconds(2)
-    private static let sendTimeout = Int64.seconds(5)
+    private static let surveyTimeout = Nanoseconds.seconds(2)
+    private static let sendTimeout = Nanoseconds.seconds(5)
 
     private let group: String
     private let requests: RequeueRequests

@@ -29,8 +29,8 @@ struct MoveRun {
     )
     static let parameters: [any Parameter] = [rate, limit] + Plan.parameters
 
-    private static let pollInterval = Int64.milliseconds(100)
-    private static let noteInterval = Int64.seconds(30)
+    private static let pollInterval = Nanoseconds.milliseconds(100)
+    private static let noteInterval = Nanoseconds.seconds(30)
 
     let client: ClusterClient
     private let context: CommandContext
@@ -244,7 +244,7 @@ struct MoveRun {
     }
 
     private func drive(_ queue: consuming MoveQueue) async throws {
-        var lastNote = context.loop.clock.monotonicNanoseconds
+        var lastNote = context.loop.clock.monotonic
         while !queue.isDone {
             guard !context.interrupt.isRequested else {
                 throw CommandError(
@@ -258,12 +258,12 @@ struct MoveRun {
             try await reassignments.alter(queue.start().map { ($0.partition, $0.to) })
             let state = "\(queue.completed) of \(counted(queue.total, "partition")) moved"
             context.output.progress(state, done: Int64(queue.completed), of: Int64(queue.total))
-            let now = context.loop.clock.monotonicNanoseconds
+            let now = context.loop.clock.monotonic
             if now - lastNote >= Self.noteInterval {
                 lastNote = now
                 context.output.note("\(state); \(await waitingFor(queue.running))")
             }
-            await context.interrupt.sleep(nanoseconds: Self.pollInterval, on: context.loop)
+            await context.interrupt.sleep(for: Self.pollInterval, on: context.loop)
             try await check(queue.end(allBut: try await reassignments.running().keys))
         }
         context.output.endProgress()
