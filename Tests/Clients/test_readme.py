@@ -368,10 +368,19 @@ def test_the_limits_are_the_defaults():
     for what, limit, keys, _ in manual.rows("docs/reference/limits.md"):
         for key in re.findall(r"`([^`]+)`", keys)[:1]:
             shown = "2147483647" if limit == "no limit" else limit.replace(",", "")
-            shown = shown.replace(" minutes", "m").replace(" bytes", "").replace(" ", "")
+            shown = re.sub(" days?", "d", shown).replace(" minutes", "m")
+            shown = shown.replace(" bytes", "").replace(" ", "")
             assert shown == settings[key], f"{what}: {key} is {settings[key]}"
             checked += 1
-    assert checked > 8
+    assert checked > 30
+
+
+def test_the_page_of_limits_leads_with_twenty_and_has_each_setting_once():
+    page = "docs/reference/limits.md"
+    rows, leading = manual.rows(page), manual.rows(page, "The limits that users meet")
+    assert len(leading) == 20 and rows[:20] == leading
+    keys = [key for row in rows for key in re.findall(r"`([^`]+)`", row[2])[:1]]
+    assert sorted(keys) == sorted(set(keys))
 
 
 @pytest.fixture(scope="module")
