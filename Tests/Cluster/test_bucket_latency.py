@@ -1,4 +1,4 @@
-"""What replication through the bucket costs in time; `-s` shows the figures of zones.md."""
+"""What replication through the bucket costs in time; `-s` shows the figures of benchmarks.md."""
 
 import contextlib
 import json
