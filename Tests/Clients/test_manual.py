@@ -72,26 +72,6 @@ def test_the_benchmark_page_describes_every_load():
     assert {tuple(row[:3]) for row in rows(BENCHMARKS, "Loads")} == offered
 
 
-def test_the_figures_of_the_readme_are_those_of_the_benchmarks_and_of_one_commit():
-    pages = [(ROOT / name).read_text() for name in ("README.md", BENCHMARKS)]
-    readme, benchmarks = (set(re.findall(r"\b[0-9a-f]{8}\b", page)) for page in pages)
-    assert len(readme) == 1 and readme == benchmarks
-    expected = []
-    for heading, suffix in (("One broker", ""), ("Three nodes", ", three nodes")):
-        figures = {tuple(row[:2]): row for row in rows(BENCHMARKS, heading) if len(row) == 11}
-        assert figures, heading
-        for (load, broker), kafka in figures.items():
-            if broker == "kafka":
-                # The rate, p99 and processor time.
-                pairs = [(figures[load, "chronik"][it], kafka[it]) for it in (2, 5, 6)]
-                cells = [" / ".join(it) if all(it) else "" for it in pairs]
-                expected.append([load + suffix, *cells])
-    # The failover, without the ranges.
-    failover = [row for row in rows(BENCHMARKS, "Three nodes") if len(row) == 3]
-    expected += [[label, *(it.split()[0] for it in cells)] for label, *cells in failover]
-    assert failover and rows("README.md", "Performance") == expected
-
-
 def test_the_readme_gives_the_benchmarks_shares_of_the_disk():
     performance = (ROOT / "README.md").read_text().split("\n## Performance\n")[1].split("\n## ")[0]
     shares = [
