@@ -31,12 +31,13 @@ PATHS = [
     "/metrics", "/readyz/replicas", "/admin/cluster/health", "/admin/cluster/partitions",
     "/api/v1/overview", "/api/v1/nodes", "/api/v1/topics", "/api/v1/topics/events",
     "/api/v1/groups", "/api/v1/group?id=events", "/api/v1/tiering", "/api/v1/recovery-points",
-    "/api/v1/group?id=jobs", "/admin/links/standby",
+    "/api/v1/group?id=jobs", "/admin/links/standby", "/admin/tables",
 ]
 # Work in the background, which the clients' progress does not prove.
 COUNTERS = ["chronik_cleaner_passes_total", "chronik_tiering_uploaded_bytes_total",
             "chronik_remote_fetched_bytes_total", "chronik_recovery_points_total",
-            "chronik_share_group_dead_letters_total", "chronik_share_group_redeliveries_total"]
+            "chronik_share_group_dead_letters_total", "chronik_share_group_redeliveries_total",
+            "chronik_balancer_moves_total"]
 
 
 class Sanitizer:

@@ -1,5 +1,6 @@
 """The soak, for CHRONIK_SOAK_HOURS or a few seconds, and its checks against planted violations."""
 
+import datetime
 import os
 import random
 import struct
@@ -9,15 +10,20 @@ import pytest
 import event_loops
 import record_batches
 from cluster import eventually, say
+from http_api import Response
+from kafka_wire import PartitionMetadata
 from load import setting
 from sizes import sized
 from soak import growth
+from soak.balancer import BalancerCheck
 from soak.checks import Finding, StreamCheck, TransactionCheck, check_table, stream_value
+from soak.iceberg import DataFile, FolderCheck, Mark, RowCheck, summarize
 from soak.jobs import QueueCheck
 from soak.loads import Load, Stream
 from soak.mirror import compare_batches
-from soak.run import Soak
+from soak.run import Soak, bytes_beside_tables
 from soak.schemas import RegistryCheck
+from soak.web import WebCheck, ask
 from tiering import as_options, file_bytes
 
 HOURS = float(os.environ.get("CHRONIK_SOAK_HOURS", 0))
@@ -209,6 +215,182 @@ def test_the_check_of_the_registry_finds(violation):
         violation(check)
 
 
+def write_over_http(check, offset, readers="ab"):
+    check.send(f"v{offset}")
+    check.confirm(0, offset, f"v{offset}")
+    for reader in readers:
+        check.consume(reader, 0, offset, f"v{offset}")
+
+
+def web_read_to(end):
+    check = WebCheck(partitions=1, readers="ab")
+    for offset in range(end):
+        write_over_http(check, offset)
+    check.send("new")
+    return check
+
+
+@pytest.mark.parametrize("violation", [
+    pytest.param(lambda check: check.confirm(0, 4, "new"), id="an offset is confirmed twice"),
+    pytest.param(lambda check: (write_over_http(check, 5, ""), check.consume("a", 0, 5, "new")),
+                 id="a confirmed record is lost"),
+    pytest.param(lambda check: (check.consume("a", 0, 5, "new"), write_over_http(check, 5, "")),
+                 id="a record is confirmed where another was read"),
+    pytest.param(lambda check: check.consume("a", 0, 6, "new"), id="a reader skips a record"),
+    pytest.param(lambda check: check.consume("a", 0, 4, "v4"), id="a reader repeats a record"),
+    pytest.param(lambda check: check.consume("a", 0, 5, "v4"), id="one request writes twice"),
+    pytest.param(lambda check: check.consume("a", 0, 5, "other"), id="nobody sent the record"),
+    pytest.param(lambda check: [write_over_http(check, 5 + n, "a") for n in range(20_000)],
+                 id="a reader is stuck"),
+])
+def test_the_check_of_http_finds(violation):
+    check = web_read_to(5)
+    with pytest.raises(Finding):
+        violation(check)
+
+
+def test_a_retried_http_request_may_write_twice_and_its_readers_must_reach_the_end():
+    check = web_read_to(25_000)
+    check.send("new")
+    check.confirm(0, 25_001, "new")
+    for offset in (25_000, 25_001):
+        assert check.unread() == ["a", "b"]
+        check.consume("a", 0, offset, "new")
+    assert check.unread() == ["b"]
+    assert len(check.values[0]) == len(check.unplaced) == check.WINDOW
+    check.send("late")
+    with pytest.raises(Finding, match="read long ago"):
+        check.confirm(0, 3, "late")
+
+
+def test_a_fault_explains_only_some_errors_of_the_http_port():
+    assert ask(Response, 503, {"error_code": 503}, None).status == 503
+    for code in (40401, 41601, 50002):
+        with pytest.raises(Finding):
+            ask(Response, code // 100, {"error_code": code}, None)
+
+
+def table_row(offset, **columns):
+    return {
+        "kafka_partition": 1, "kafka_offset": offset, "kafka_key": b"%d" % offset,
+        "kafka_value": stream_value(1, offset), "kafka_error": None,
+        "kafka_timestamp": datetime.datetime.fromtimestamp(offset, datetime.UTC),
+    } | columns
+
+
+def test_the_rows_of_a_file_must_be_the_records_and_a_repeated_row_shows():
+    rows = [table_row(offset) for offset in (7, 3, 4, 4)]
+    assert summarize(rows) == DataFile([[1, 3, 5], [1, 4, 5], [1, 7, 8]], newest=7)
+    for wrong in ({"kafka_value": stream_value(1, 4)}, {"kafka_key": None}, {"kafka_error": "no"}):
+        with pytest.raises(Finding):
+            summarize([table_row(3, **wrong)])
+
+
+def read_version(check, now, *ranges, committed=None):
+    """Record n is sent and acknowledged at second n. Each range of offsets is a file."""
+    check.mark(Mark(now, [now], [now]))
+    check.read([DataFile([[0, *one]], newest=one[1]) for one in ranges], committed or now, now)
+
+
+def table_followed_to(end):
+    check = RowCheck(partitions=1)
+    for now in range(0, end + 1, 10):
+        read_version(check, now, (max(0, now - 300), now))
+    return check
+
+
+@pytest.mark.parametrize("ranges, finding", [
+    pytest.param([(700, 1_000), (999, 1_010)], "twice", id="a row is repeated"),
+    pytest.param([(700, 1_000), (700, 1_000)], "twice", id="a merged file stays"),
+    pytest.param([(700, 1_000), (1_001, 1_010)], "lacks", id="a new row is skipped"),
+    pytest.param([(700, 800), (801, 1_010)], "lacks", id="a merge loses a row"),
+    pytest.param([(740, 1_010)], "lacks", id="rows expire early"),
+    pytest.param([(700, 990)], "goes back", id="a commit is lost"),
+    pytest.param([], "goes back", id="the table is empty"),
+    pytest.param([(0, 400), (400, 1_010)], "keeps a file", id="rows never expire"),
+])
+def test_the_check_of_a_tables_rows_finds(ranges, finding):
+    check = table_followed_to(1_000)
+    with pytest.raises(Finding, match=finding):
+        read_version(check, 1_010, *ranges)
+
+
+def test_a_table_may_lack_any_expired_row_and_may_be_behind_for_a_while():
+    check = table_followed_to(10_000)
+    assert len(check.marks) == 30
+    ranges = (9_500, 9_600), (9_700, 10_005)
+    for now in range(10_010, 10_200, 10):
+        read_version(check, now, *ranges, committed=10_005)
+    with pytest.raises(Finding, match="were acknowledged"):
+        read_version(check, 10_200, *ranges, committed=10_005)
+
+
+def list_folder(minutes, lifetime, check=None):
+    """Each minute a commit names a new file of one byte, which stays for `lifetime` minutes."""
+    check = check or FolderCheck()
+    for now in range(minutes):
+        check.name([f"file{now}"], now * 60)
+        kept = range(max(0, now - lifetime), now + 1)
+        recent = check.list({f"file{n}": (1, n * 60) for n in kept}, now * 60)
+    return recent
+
+
+@pytest.mark.parametrize("lifetime, finding", [(120, "never deleted"), (30, "within the hour")])
+def test_two_hours_show_files_of_a_table_that_are_deleted_too_late_or_too_early(lifetime, finding):
+    with pytest.raises(Finding, match=finding):
+        list_folder(120, lifetime)
+
+
+@pytest.mark.parametrize("lifetime", [60, 100])
+def test_a_folder_that_fills_for_an_hour_or_more_gives_steady_samples(lifetime):
+    check = FolderCheck()
+    assert list_folder(40, lifetime) == list_folder(600, lifetime, check) == 10
+    assert len(check.named) == 55
+
+
+def test_orphans_that_stay_for_half_an_hour_show_that_a_table_is_not_swept():
+    check, files = FolderCheck(), {}
+
+    def play(minutes, sweeps):
+        for now in minutes:
+            if now in sweeps:
+                files.clear()
+            check.list(files, now * 60)
+            files[f"orphan{now}"] = 1, now * 60
+            check.plant(f"orphan{now}", now * 60)
+
+    play(range(0, 80, 2), sweeps=(28, 50))
+    with pytest.raises(Finding, match="not swept"):
+        play([80], sweeps=())
+
+
+def test_the_size_of_the_bucket_leaves_out_only_the_tables(bucket):
+    for key, size in {"top": 1, "a/b/c": 2, "tablespoon/a": 4, "tables/t/data/a": 8}.items():
+        bucket.put(key, bytes(size))
+    assert bytes_beside_tables(bucket) == 7
+
+
+@pytest.mark.parametrize("leader, replicas, in_sync, idle", [
+    pytest.param(3, [3, 2], [3, 2], [], id="both move"),
+    pytest.param(1, [1, 2], [1, 2], ["replica", "leader"], id="nothing moves"),
+    pytest.param(2, [1, 2], [2], ["replica", "leader"], id="a fault moves the leader"),
+    pytest.param(3, [3, 2, 1], [3, 2, 1], ["replica", "leader"], id="a move never ends"),
+    pytest.param(1, [1, 3], [1, 3], ["leader"], id="only a replica moves"),
+    pytest.param(2, [2, 1], [2, 1], ["replica"], id="only the leader moves"),
+    pytest.param(1, [2, 1], [2, 1], ["replica", "leader"], id="the preferred leader never leads"),
+])
+def test_the_check_of_the_balancer_finds_what_it_does_not_move(leader, replicas, in_sync, idle):
+    check, layout = BalancerCheck(), [PartitionMetadata(0, leader, 0, replicas, in_sync)]
+    check.observe(layout, 0)
+    assert check.idle(600) == [] and not any(check.counts.values())
+    check.crowd([1, 2])
+    check.observe(layout, 500)
+    assert check.idle(601) == idle
+    # A layout that stays is no further move.
+    check.observe(layout, 1_000)
+    assert check.idle(1_101) == ["replica", "leader"]
+
+
 @pytest.mark.parametrize("shape, grows", [
     pytest.param(lambda n: 100 * MIB, False, id="flat"),
     pytest.param(lambda n: min(n, 200) * MIB // 2, False, id="a cache that fills"),
@@ -230,6 +412,11 @@ def test_the_verdict_on_two_hours_of_memory(shape, grows):
 ])
 def test_descriptors_count_unless_the_file_cache_explains_them(open_paths, count):
     assert growth.uncached_descriptors(open_paths, {"/t/0.log", "/t/0.index"}) == count
+
+
+def test_threads_that_start_late_count_only_beyond_their_number():
+    assert growth.counted_threads(["loop-0", "standby-0", *["wal-commits"] * 3]) == 1
+    assert growth.counted_threads(["http"] * 2 + ["tables"] * 5) == 5
 
 
 def test_a_load_that_falls_to_a_quarter_of_its_rate_is_noticed():

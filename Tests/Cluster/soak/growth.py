@@ -1,5 +1,6 @@
 """The verdict on growth: whether a resource still rises once the cluster is warm."""
 
+import collections
 import statistics
 from typing import NamedTuple
 
@@ -16,6 +17,9 @@ NOISE = {
     "disk": (8 * MIB, 0.1),
     "groups": (50, 0),
 }
+# Threads that start at their first use, which may come at any time: the most that a node with four
+# loops has of each. See docs/internals/threads.md.
+LATE_THREADS = collections.Counter({"wal-commits": 3, "standby": 4, "tables": 2})
 
 
 class Trend(NamedTuple):
@@ -26,6 +30,11 @@ class Trend(NamedTuple):
 def uncached_descriptors(open_paths, partition_files):
     """All but one per file that partitions have now: those follow reads, up to the file count."""
     return len(open_paths) - len(partition_files.intersection(open_paths))
+
+
+def counted_threads(names):
+    kinds = collections.Counter(name.rstrip("-0123456789") for name in names)
+    return (kinds - LATE_THREADS).total()
 
 
 def window_medians(samples):

@@ -1,5 +1,7 @@
 """A work queue with back-off, due times, order per key and dead letters, and its check."""
 
+import base64
+import collections
 import contextlib
 import functools
 import itertools
@@ -11,6 +13,7 @@ from confluent_kafka import KafkaException
 from confluent_kafka.admin import AdminClient
 
 from cluster import NotServed
+from http_api import Port
 from share_groups import (
     ACCEPT,
     DEAD_LETTER_TOPIC,
@@ -24,8 +27,11 @@ from share_groups import (
 from share_workers import decide
 from soak.checks import MAX_UNDECIDED, POOL, require
 from soak.loads import MIB, PARTITIONS, SECONDS, Load, records
+from soak.web import ask, http_address
 
 WORKERS, KEYS = 2, 20 * PARTITIONS
+# The number of one more worker, which uses the HTTP port of each node in turn.
+HTTP_WORKER, LOCK_ENDED = WORKERS, 40904
 CONFIG = {
     "share.record.lock.duration.ms": 5_000,
     "share.retry.backoff.ms": 50,
@@ -143,8 +149,10 @@ class Queue(Load):
         letters = f"dlq.{name}"
         self.create_topic(letters, retention_bytes=MIB, **DEAD_LETTER_TOPIC)
         self.create_topic(retention_bytes=2 * MIB, segment_bytes=MIB // 2)
+        # A node that has not heard of the topic yet would respond to the HTTP worker with 404.
+        cluster.wait_leader(name, seconds=SECONDS)
         configure(AdminClient(self.common), name, EARLIEST | dead_letters_to(letters) | CONFIG)
-        self.sent, self.history = 0, QueueCheck(PARTITIONS, WORKERS)
+        self.sent, self.history = 0, QueueCheck(PARTITIONS, WORKERS + 1)
         self.producer, self.reader = self.make_producer(), self.make_consumer()
         self.reader.assign(self.from_the_start(letters))
         self.workers = [
@@ -155,6 +163,8 @@ class Queue(Load):
         self.repeat(self.observe, self.reading, 0.5)
         for number in range(WORKERS):
             self.repeat(functools.partial(self.work, number), self.reading, 0.05)
+        self.port = Port(*map(http_address, cluster.nodes), is_checked=False)
+        self.repeat(self.work_over_http, self.reading, 0.3)
 
     def write(self):
         self.producer.poll(0)
@@ -194,6 +204,24 @@ class Queue(Load):
         results = worker.commit_sync(30)
         confirmed = {place.partition for place, error in results.items() if error is None}
         self.history.confirm(number, [place for place in accepted if place[0] in confirmed])
+
+    def work_over_http(self):
+        body = {"topic": self.name, "format": "binary", "max_records": 10, "timeout": 200}
+        response = ask(self.port.post, f"/queues/{self.name}/receive", body)
+        outcomes, accepted = collections.defaultdict(list), []
+        for job in response.body["records"] if response and response.status == 200 else []:
+            place = job["partition"], job["offset"]
+            value = base64.b64decode(job["value"])
+            require(value == job_value(job_at(*place)), f"another job is at {place}")
+            outcome = decide(job_at(*place), job["delivery_count"])
+            self.history.deliver(HTTP_WORKER, place, outcome == ACCEPT)
+            outcomes[outcome].append(job)
+        for outcome, jobs in outcomes.items():
+            kind = outcome.name.lower()
+            response = ask(self.port.settle, self.name, kind, jobs, allowed=[LOCK_ENDED])
+            if outcome == ACCEPT and response and response.status == 200:
+                accepted = [(job["partition"], job["offset"]) for job in jobs]
+        self.history.confirm(HTTP_WORKER, accepted)
 
     def observe(self):
         for message in records(self.reader.consume(500, 0.01)):

@@ -1,6 +1,7 @@
 """The clients of the soak. Each load runs its steps in threads, and counts the work it finished."""
 
 import contextlib
+import functools
 import random
 import struct
 import sys
@@ -93,6 +94,10 @@ class Load:
         if self.failure:
             raise Finding(f"{self.name}: {self.failure!r}") from self.failure
 
+    def sizes(self):
+        """What the load adds to the verdict on growth, by subject and kind of resource."""
+        return {}
+
     def wait(self, condition, what):
         try:
             eventually(lambda: self.check() or condition(), f"{self.name} {what}", SECONDS)
@@ -130,6 +135,8 @@ def records(messages):
 class Stream(Load):
     """An idempotent producer, and a group's consumer that commits and stays `lag` behind."""
 
+    RECORDS_PER_STEP = 6
+
     def __init__(self, cluster, name, protocol, codec, lag=0, **config):
         super().__init__(cluster, name)
         self.create_topic(**config)
@@ -146,7 +153,7 @@ class Stream(Load):
 
     def write(self):
         self.producer.poll(0)
-        for _ in range(6 if len(self.producer) < 1_000 else 0):
+        for _ in range(self.RECORDS_PER_STEP if len(self.producer) < 1_000 else 0):
             number, partition = divmod(self.sent, PARTITIONS)
             self.producer.produce(self.name, stream_value(partition, number), b"%d" % number,
                                   partition, on_delivery=self.delivered)
@@ -168,9 +175,12 @@ class Stream(Load):
         if count > 0 or time.monotonic() > self.committed_at + 10:
             for message in records(self.consumer.consume(max(1, count), 0.05)):
                 self.checks[message.partition()].consume(message.offset(), message.value())
-            self.done = sum(check.read for check in self.checks)
+            self.done = self.progress()
             if time.monotonic() > self.committed_at + 0.1:
                 self.commit()
+
+    def progress(self):
+        return sum(check.read for check in self.checks)
 
     def commit(self):
         places = [TopicPartition(self.name, check.partition, check.position)
@@ -191,18 +201,19 @@ class Stream(Load):
                 check.holds(offset, value)
         return batches
 
-    def batches(self, node, check, start, end):
-        def fetch():
-            # A replica that caught up by a snapshot must first download the records.
-            with node.reader() as reader:
-                fetched = reader.fetch(self.name, check.partition, start, wait_ms=10_000,
-                                       min_bytes=1, max_bytes=1 << 20)
-            if fetched.error != NONE or fetched.high < end:
-                raise NotServed(f"error {fetched.error}, high watermark {fetched.high}")
-            return fetched
+    def fetch(self, node, check, start, end):
+        # A replica that caught up by a snapshot must first download the records.
+        with node.reader() as reader:
+            fetched = reader.fetch(self.name, check.partition, start, wait_ms=10_000,
+                                   min_bytes=1, max_bytes=1 << 20)
+        if fetched.error != NONE or fetched.high < end:
+            raise NotServed(f"error {fetched.error}, high watermark {fetched.high}")
+        return fetched
 
+    def batches(self, node, check, start, end):
         found = []
         while start < end:
+            fetch = functools.partial(self.fetch, node, check, start, end)
             fetched = eventually(fetch, f"{node} has {check.name} up to {end}", SECONDS)
             batches = record_batches.split(fetched.records)
             require(batches, f"{node} gives nothing of {check.name} at {start}, below {end}")

@@ -10,12 +10,15 @@ import time
 from cluster import say, stand_alone
 from load import setting
 from soak import growth, schemas
+from soak.balancer import Moved
 from soak.checks import require
 from soak.faults import Faults
+from soak.iceberg import Ledger
 from soak.jobs import Queue
 from soak.loads import MIB, SECONDS, Churn, Stream, Table, Transactions
 from soak.mirror import Mirror
 from soak.store_relay import StoreRelay
+from soak.web import Web, http_address
 from tiering import as_options, file_bytes, wait_for_no_problem
 
 # Limits that the load reaches within minutes, so that what still grows afterwards is a leak.
@@ -55,6 +58,12 @@ SAMPLES = 720
 CALM_SECONDS = setting("CHRONIK_SOAK_CALM_SECONDS", 40)
 
 
+def thread_names(process):
+    for task in (process / "task").iterdir():
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+            yield (task / "comm").read_text().strip()
+
+
 def resources(node):
     process = pathlib.Path(f"/proc/{node.process.pid}")
     status = dict(line.split(":", 1) for line in (process / "status").read_text().splitlines())
@@ -64,13 +73,26 @@ def resources(node):
         "memory": int(status["RssAnon"].split()[0]) << 10,
         "descriptors": growth.uncached_descriptors(node.open_paths(), files),
         "files": len(files),
-        "threads": int(status["Threads"]),
+        "threads": growth.counted_threads(thread_names(process)),
         "disk": file_bytes(node.data_dir),
     }
 
 
-def start_loads(cluster, source, seed):
+def bytes_beside_tables(bucket):
+    """The table's folder has a check of its own, and too many files to list for each sample."""
+    top = bucket.client.list_objects_v2(Bucket=bucket.name, Prefix=bucket.prefix, Delimiter="/")
+    folders = {one["Prefix"].removeprefix(bucket.prefix) for one in top.get("CommonPrefixes", [])}
+    sizes = [size for folder in folders - {"tables/"} for size in bucket.sizes(folder).values()]
+    return sum(sizes) + sum(one["Size"] for one in top.get("Contents", []))
+
+
+def start_loads(cluster, source, bucket, seed, seconds):
     return [
+        # Each recovery waits for a commit. In a long run, one per second would leave more files
+        # than the S3 server can list.
+        Ledger(cluster, "ledger", bucket, lag_seconds=1 if seconds < 60 else 5),
+        Web(cluster, "web"),
+        Moved(cluster, "moved", seed),
         Stream(cluster, "events", "consumer", "none", retention_bytes=16 * MIB,
                segment_bytes=2 * MIB),
         # Its consumer is further behind than the disks reach, and so reads from the bucket.
@@ -117,7 +139,10 @@ class Soak:
                     self.watch(self.random.uniform(1, 20) * scale)
                 self.fault_counts[fault.__name__] += 1
                 self.recover()
+            # The table's last commit takes longest, and comes while the other loads finish.
             for load in self.loads:
+                load.writing.set()
+            for load in reversed(self.loads):
                 load.finish()
                 load.check()
             self.compare_replicas()
@@ -138,11 +163,12 @@ class Soak:
             self.relays.append(relay)
             registry = f"{self.cluster.network.client_host(node.number)}:{schemas.PORT}"
             node.start(*settings, "--schema-registry-addr", registry,
+                       "--set", f"http.addr={http_address(node)}",
                        *self.bucket.options(relay.endpoint))
         self.source.address = f"{self.cluster.network.shared_host()}:9092"
         self.source.start(*as_options(SOURCE_SETTINGS))
         self.wait_healthy()
-        self.loads = start_loads(self.cluster, self.source, self.seed)
+        self.loads = start_loads(self.cluster, self.source, self.bucket, self.seed, self.seconds)
         # The first fault must meet running clients, and records that it could lose.
         for load in self.loads:
             load.wait(lambda load=load: load.done, "begins")
@@ -166,7 +192,9 @@ class Soak:
         self.next_sample = self.elapsed + max(5, self.seconds / SAMPLES)
         for load in self.loads:
             self.totals[load.name].append(load.done)
-        self.samples["bucket", "disk"].append(sum(self.bucket.sizes().values()))
+            for resource, size in load.sizes().items():
+                self.samples[resource].append(size)
+        self.samples["bucket", "disk"].append(bytes_beside_tables(self.bucket))
         groups = 0
         for node in self.cluster.up:
             for kind, value in resources(node).items():
