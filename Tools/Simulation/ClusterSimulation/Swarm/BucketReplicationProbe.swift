@@ -32,6 +32,7 @@ final class BucketReplicationProbe: @unchecked Sendable {
     private var ledger = UndoLedger(id: .zero, partitions: partitions)
     private var sentBatches = 0
     private var openBatches = 0
+    private var mustStayInSync = false
     /// The bytes of the values, once for each follower in another rack.
     private var crossingBytes = 0
 
@@ -49,6 +50,10 @@ final class BucketReplicationProbe: @unchecked Sendable {
         let elections = terms
         // A node holds nothing back until it has seen a load.
         await send(to: topic, batches: 8, of: 8)
+        // A first leader assumes that all replicas are in sync, and then drops one whose node has only
+        // just started. The store can drop none so early, since the others have a grace period.
+        try await site.eventually { outOfSync }
+        mustStayInSync = true
         try await checkWithoutFaults(topic)
         try await checkWithFault(topic)
         if terms != elections {
@@ -92,7 +97,7 @@ final class BucketReplicationProbe: @unchecked Sendable {
 
     private func rest() async {
         await site.client.loop.sleep(nanoseconds: Self.pace)
-        if let outOfSync { world.report(.storeDisturbed, outOfSync) }
+        if mustStayInSync, let outOfSync { world.report(.storeDisturbed, outOfSync) }
     }
 
     private func produce(_ number: Int, of records: Int, to topic: UndoRequests.Topic) async {
