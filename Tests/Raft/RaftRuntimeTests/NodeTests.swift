@@ -352,11 +352,11 @@ import WriteAheadLog
         limits.logsGrew(by: 50_000_000, now: .seconds(6))
         expectEqual(delay(1_000_000, now: .seconds(8)), 0)
         expectEqual(delay(0, now: .seconds(8)), .seconds(1))
-        expectTrue(limits.takeSending())
-        expectTrue(limits.takeSending())
-        expectTrue(!limits.takeSending())
+        expectTrue(limits.takeSending(to: ReplicaID(2), now: 0))
+        expectTrue(limits.takeSending(to: ReplicaID(2), now: 0))
+        expectTrue(!limits.takeSending(to: ReplicaID(2), now: 0))
         limits.giveSending()
-        expectTrue(limits.takeSending())
+        expectTrue(limits.takeSending(to: ReplicaID(2), now: 0))
     }
 
     @Test func `a removed replica keeps its vote and nothing else`() throws {

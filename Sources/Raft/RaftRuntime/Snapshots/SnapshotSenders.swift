@@ -14,6 +14,9 @@ import Raft
 /// follower already has are skipped. Bytes of different contents are never mixed. Chunks without a
 /// response are sent again once a later probe has arrived. A follower refuses if it has no free slot,
 /// cannot store the content, or knows of no offer.
+///
+/// A follower whose disk hangs still responds to probes. So a transfer without progress gives up its
+/// slot if another follower waits for one.
 final class SnapshotSenders: @unchecked Sendable {
     // Unchecked: confined to the manager's loop.
     /// The delivery state of the last chunk that was sent.
@@ -46,13 +49,15 @@ final class SnapshotSenders: @unchecked Sendable {
         var reportedBytes: Int
         var delivery = Delivery.sent
         var lastActivity: UInt64
+        /// The last tick at which the follower had more bytes, or the leader held the transfer up.
+        var lastProgress: UInt64
         var tries = 0
         var isEnded = false
 
         init(_ replica: PartitionReplica, _ message: Message, now: UInt64) {
             self.replica = replica
             self.message = message
-            lastActivity = now
+            (lastActivity, lastProgress) = (now, now)
             log = replica.stateMachine as? any LogStateMachine
             reportedBytes = log?.appendedBytes ?? 0
         }
@@ -104,7 +109,7 @@ final class SnapshotSenders: @unchecked Sendable {
             let isLearner = transfer.replica.node.membership.learners.contains(transfer.peer)
             let slots =
                 isLearner ? transfer.replica.learnerPacer.snapshotSlots : manager.snapshotLimits
-            guard slots.takeSending() else { continue }
+            guard slots.takeSending(to: transfer.peer, now: transfer.now) else { continue }
             guard let content = Self.open(transfer.replica) else {
                 slots.giveSending()
                 fail(transfer)
@@ -113,7 +118,7 @@ final class SnapshotSenders: @unchecked Sendable {
             transfer.content = content
             transfer.slots = slots
             started.append(transfer)
-            transfer.lastActivity = manager.ticks
+            (transfer.lastActivity, transfer.lastProgress) = (manager.ticks, manager.ticks)
             sendOffer(of: transfer)
         }
     }
@@ -200,6 +205,9 @@ final class SnapshotSenders: @unchecked Sendable {
         guard response.received <= byteCount else { return fail(transfer) }
         (transfer.tries, transfer.wasRefused) = (0, false)
         transfer.reportProgress()
+        if transfer.window?.received != response.received {
+            transfer.lastProgress = transfer.manager.ticks
+        }
         if transfer.window == nil {
             transfer.window = SnapshotWindow(from: response.received)
         } else if transfer.window?.received != response.received {
@@ -334,6 +342,7 @@ final class SnapshotSenders: @unchecked Sendable {
                 continue
             }
             reportGrowth(of: transfer)
+            if transfer.awaitsThrottle || transfer.isBusy { transfer.lastProgress = now }
             if transfer.awaitsThrottle {
                 transfer.reportProgress()
                 sendChunk(of: transfer)
@@ -344,10 +353,21 @@ final class SnapshotSenders: @unchecked Sendable {
                 continue
             }
             let timeout = transfer.wasRefused ? 1 : UInt64(manager.config.snapshotRetryTicks)
-            if now >= transfer.lastActivity + timeout { retry(transfer) }
+            if blocksOtherPeers(transfer) {
+                fail(transfer)
+            } else if now >= transfer.lastActivity + timeout {
+                retry(transfer)
+            }
         }
         // Another loop may have freed a slot.
         startNext(manager)
+    }
+
+    /// Whether the transfer has stalled for as long as a silent follower gets, in a slot that is wanted.
+    private func blocksOtherPeers(_ transfer: Transfer) -> Bool {
+        let limit = UInt64(Self.maxTries * transfer.manager.config.snapshotRetryTicks)
+        guard transfer.manager.ticks >= transfer.lastProgress + limit else { return false }
+        return transfer.slots?.noteStall(of: transfer.peer, now: transfer.now) == true
     }
 
     private func retry(_ transfer: Transfer) {

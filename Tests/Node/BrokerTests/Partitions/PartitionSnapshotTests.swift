@@ -1,6 +1,7 @@
 import Bytes
 import KafkaProtocol
 import LogStorage
+import NodeCore
 import Platform
 import Raft
 import Simulator
@@ -60,7 +61,7 @@ struct PartitionSnapshotTests {
         let (cluster, leader, late) = try makeLate(seed: seed, retention: retention)
         let limits = try unwrap(leader.snapshotLimits)
         var taken = 0
-        while limits.takeSending() { taken += 1 }
+        while limits.takeSending(to: ReplicaID(node: late.id), now: 0) { taken += 1 }
         try late.start()
         cluster.run(5_000)
         return (cluster, leader, late, { for _ in 0..<taken { limits.giveSending() } })

@@ -173,6 +173,8 @@ final class SimulatedNode: @unchecked Sendable {
     var onSnapshotArrived: ((PartitionReplica) -> Void)?
     /// Snapshots that arrive are not taken over.
     var holdsSnapshots = false
+    /// No write of a snapshot's chunk ends, as on a disk that hangs.
+    var hangsInSnapshotWrites = false
     private(set) var machines: [UInt64: DurableMachine] = [:]
     private var kept: [UInt64: KeptState] = [:]
     private var recovered: [UInt64: WALRaftStorage] = [:]
@@ -365,6 +367,7 @@ final class SimulatedNode: @unchecked Sendable {
         machine.onKept = { [unowned self] in kept[group] = $0 }
         machine.onSnapshotArrived = { [unowned self] in onSnapshotArrived?($0) }
         machine.mayInstall = { [unowned self] in !holdsSnapshots }
+        machine.mayWrite = { [unowned self] in !hangsInSnapshotWrites }
         machines[group] = machine
         let manager = manager(of: group)
         let _: Void = try on(group) { [unowned self] _ in
@@ -421,6 +424,7 @@ final class DurableMachine: StateMachine {
     var onKept: ((KeptState) -> Void)?
     var onSnapshotArrived: ((PartitionReplica) -> Void)?
     var mayInstall: (() -> Bool)?
+    var mayWrite: (() -> Bool)?
     weak var replica: PartitionReplica?
 
     init(_ group: UInt64, _ id: ReplicaID, _ state: KeptState, _ ledger: AppliedLedger) throws {
@@ -503,6 +507,7 @@ private final class DurableSink: SnapshotSink, @unchecked Sendable {
         isLast: Bool,
         _ completion: @escaping @Sendable (Result<Void, any Error>) -> Void
     ) {
+        guard machine.mayWrite?() != false else { return }
         content += bytes.array
         completion(.success(()))
         if isLast, let replica = machine.replica { machine.onSnapshotArrived?(replica) }
