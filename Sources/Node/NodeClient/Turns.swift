@@ -41,6 +41,7 @@ package final class Turns {
     }
 
     package func leave() {
+        precondition(inside > 0, "a task leaves, but \(inside) of at most \(limit) are inside")
         guard let next = waiters.popFirst() else { return inside -= 1 }
         next.state = .admitted
         next.signal.fire()

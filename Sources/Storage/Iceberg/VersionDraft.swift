@@ -122,6 +122,11 @@ package struct VersionDraft: Sendable {
     ) {
         guard let index = manifests.firstIndex(of: entry) else { return }
         var (manifest, names) = (manifest, Set(removed.map(\.file)))
+        // A merged file's input that stayed in another manifest would double its rows.
+        precondition(
+            names.isSubset(of: manifest.files.map(\.file)),
+            "\(entry.file.key) lacks \(names.subtracting(manifest.files.map(\.file))), which it is to lose"
+        )
         manifest.files = manifest.files.filter { !names.contains($0.file) } + new
         for file in removed {
             deleted.add(file)
@@ -134,6 +139,13 @@ package struct VersionDraft: Sendable {
     /// Replaces sealed manifests of one schema and spec by one.
     package mutating func merge(_ sealed: [(entry: ManifestFile, manifest: Manifest)]) {
         guard var merged = sealed.first?.manifest else { return }
+        // The files of a manifest that this draft has replaced would be listed twice.
+        for (entry, _) in sealed {
+            precondition(
+                manifests.contains(entry),
+                "\(entry.file.key) is merged, but version \(version) does not list it"
+            )
+        }
         merged.files = sealed.flatMap(\.manifest.files)
         manifests.removeAll { entry in sealed.contains { $0.entry == entry } }
         manifests.append(add(merged))

@@ -44,6 +44,8 @@ package final class GroupRequestForwarder: Sendable {
 
         func end(_ group: String) {
             groups.withLock { groups in
+                // A count that is too low would let one commit overtake another.
+                precondition(groups[group] != nil, "a request of group \(group) ends twice")
                 groups[group]?.count -= 1
                 if groups[group]?.count == 0 { groups[group] = nil }
             }

@@ -110,6 +110,12 @@ final class RecordWriter {
         var outcome = Outcome(places: messages.map { ($0.partition ?? 0, nil) })
         do {
             try await producer.send(messages, until: deadline, oversized: .isLeftOut)
+            // Offsets are matched to records by counting, and a response without a failure confirms all.
+            let settled = producer.written.reduce(0) { $0 + $1.count }
+            precondition(
+                settled == outcome.places.count,
+                "a producer of \(topic.name) has settled \(settled) of \(outcome.places.count) records"
+            )
             outcome.failure = producer.written.lazy.compactMap(\.refusal).first.map(ProxyError.init)
             pool.keep(producer)
         } catch {

@@ -79,6 +79,11 @@ struct ReadPositions {
         guard next > range.start else { return }
         switch range.kind {
         case .newRecords:
+            // Otherwise the table would skip offsets without a gap, or get their rows twice.
+            precondition(
+                range.start == progress[range.partition].next,
+                "partition \(range.partition) is read from \(range.start), but its position is \(progress[range.partition].next)"
+            )
             (progress[range.partition].next, progress[range.partition].epoch) = (next, epoch)
         case .gap:
             CoverageMark.tableGapFilled.hit()
