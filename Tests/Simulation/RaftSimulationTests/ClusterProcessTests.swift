@@ -21,7 +21,7 @@ struct ClusterProcessTests {
         expectEqual(traces, here.reversed())
     }
 
-    /// The keys of its objects are truly random, and must not decide anything.
+    /// The seed decides the objects' encryption keys too.
     @Test func `a swarm replicates through a bucket that alters objects, alike in two runs`()
         async throws
     {

@@ -7,7 +7,9 @@ import Platform
 
 /// Adds to the plan of a topic's undo what it does to the groups.
 ///
-/// Groups come and go while a plan is shown, so their lines are details, which do not outdate it.
+/// The groups may change between the display of a plan and its confirmation. So the sentences on
+/// single groups go into ``UndoPlan/details``, which are no part of ``UndoPlan/basis``: the operator
+/// need not confirm the plan again when they change.
 struct PositionPlanner {
     private static let maxListedGroups = 100
 

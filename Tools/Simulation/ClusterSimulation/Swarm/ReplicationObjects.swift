@@ -3,9 +3,7 @@ import KafkaHistory
 import Platform
 import Simulator
 
-/// Checks each object that nodes replicate through, and strikes the store and those objects.
-///
-/// Their keys of encryption are truly random, so no choice here depends on an object's content.
+/// Checks each object that nodes replicate through, and injects faults into the store and those objects.
 final class ReplicationObjects {
     static let faults: ClusterFaults = [
         .slowStore, .flakyStore, .storeOutages, .objectDamage, .lostObjects,
