@@ -318,6 +318,31 @@ import Testing
         expectTrue(cluster.ledger.disagreements.isEmpty)
     }
 
+    @Test func `a new replica accepts a snapshot only once the WAL has a record of it`() throws {
+        let cluster = try Cluster()
+        try cluster.createGroup()
+        let leader = try cluster.leader()
+        let info = try unwrap(leader.replica()?.info)
+        let new = try cluster.addNode()
+        try new.join(1)
+        // An earlier message of the leader would make the replica write its term.
+        let metadata = SnapshotMetadata(
+            index: info.commit,
+            term: info.term,
+            membership: info.membership
+        )
+        let offer = Message.Body.snapshot(Snapshot(metadata: metadata, contentID: 1))
+        let hadRecord: Bool? = try new.on { replica in
+            let hadRecord = replica?.storage.hasDurableState
+            replica?.step(Message(from: leader.id, to: new.id, term: info.term, body: offer))
+            return hadRecord
+        }
+        expectEqual(hadRecord, false)
+        let machine = try unwrap(new.machines[1])
+        cluster.run(1_000) { !machine.hadRecordAtSnapshots.isEmpty }
+        expectEqual(machine.hadRecordAtSnapshots, [true])
+    }
+
     // MARK: Membership
 
     @Test func `a learner catches up and becomes a voter by itself`() throws {

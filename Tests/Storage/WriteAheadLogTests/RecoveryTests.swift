@@ -199,6 +199,31 @@ struct RecoveryTests {
         }
     }
 
+    /// A second log with the same writes stands for a client that predicts all bytes but the salt.
+    ///
+    /// A torn write can leave such a client's payload at the end of the log.
+    @Test(arguments: [false, true])
+    func `an imitated batch is taken only if it has the file's salt`(hasSalt: Bool) throws {
+        let (harness, imitator) = (LogHarness(seed: 1), LogHarness(seed: hasSalt ? 1 : 2))
+        for log in [harness, imitator] {
+            log.configuration.termHeadroom = .max
+            try log.open()
+            log.submitSmall()
+            log.machine.settle()
+        }
+        let own = harness.submitted
+        let number = imitator.submitSmall()
+        imitator.machine.settle()
+        let position = try unwrap(imitator.positions[number])
+        try expectEqual(position.file, unwrap(harness.positions[own[0]]).file)
+        let start = WALBlock.roundedDown(position.offset)
+        let block = start..<start + WALBlock.size
+        let imitation = imitator.files.contents(file(position.file))[block]
+        harness.files.change(file(position.file)) { $0.replaceSubrange(block, with: imitation) }
+        try harness.open()
+        expectEqual(harness.found, hasSalt ? own + [number] : own)
+    }
+
     @Test func `a batch torn and replaced leaves nothing that could be mistaken`() throws {
         let harness = LogHarness()
         try harness.open()

@@ -4,8 +4,9 @@ import Platform
 
 /// The fetches that watch one partition for its next change.
 ///
-/// All state that a read depends on calls ``changed()`` when it is set, and thus before a produce
-/// is acknowledged: the log's offsets, the leadership, the membership, and the partition's removal.
+/// All state that a read depends on calls ``changed()`` when it is set: the log's offsets, the
+/// leadership, the membership, and the partition's removal. So the watches fire before a produce with
+/// `acks=all` is acknowledged; one with `acks=1` may be acknowledged before its batch is committed.
 final class PartitionFetches {
     /// The number of changes; a read records it, so that a watch that is set later misses none.
     private(set) var changeCount = 0

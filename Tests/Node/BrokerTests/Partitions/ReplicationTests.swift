@@ -29,6 +29,35 @@ struct ReplicationTests {
         }
     }
 
+    @Test func `a produce with acks=all fires the watches before it is acknowledged`() throws {
+        let cluster = try PartitionCluster()
+        let leader = try cluster.leader()
+        try leader.produce(.of("first"))
+        try cluster.settle()
+        let (shard, partition) = (try unwrap(leader.shard), try unwrap(leader.partition))
+        let (watch, changed) = (PartitionWatch(slot: 0, serial: 1), ChangedPartitions())
+        let item = AppendItem(
+            partition: cluster.partition,
+            groupID: PartitionCluster.group,
+            batch: .of("second")
+        )
+        let acknowledged = Box<(error: ErrorCode, fired: [PartitionWatch])>()
+        shard.loop.execute {
+            partition.fetches.add(watch, for: changed, after: partition.fetches.changeCount)
+            // On the shard's own loop, a call reports in the step that acknowledges its batch.
+            let call = AppendCall([item], from: shard.loop, to: shard)
+            call.start(until: .committed, timeoutMilliseconds: 30_000) { call in
+                var fired: [PartitionWatch] = []
+                changed.take(into: &fired)
+                acknowledged.value = (call.results[0].error, fired)
+            }
+        }
+        cluster.run(60_000) { acknowledged.value != nil }
+        let (error, fired) = try unwrap(acknowledged.value)
+        expectEqual(error, .none)
+        expectEqual(fired, [watch])
+    }
+
     @Test func `the first replica of a new group is its first leader`() throws {
         for seed in 1...sized(2, full: 5) as ClosedRange<UInt64> {
             let cluster = try PartitionCluster(seed: seed)

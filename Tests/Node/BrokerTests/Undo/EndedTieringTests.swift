@@ -3,6 +3,8 @@ import KafkaMessages
 import KafkaProtocol
 import LogStorage
 import Platform
+import Raft
+import RaftRuntime
 import Simulator
 import TestSupport
 import Testing
@@ -11,6 +13,7 @@ import Testing
 @testable import Broker
 @testable import NodeCore
 @testable import Partitions
+@testable import ShareDelivery
 @testable import Undo
 
 /// What the end of tiering hides, deletes and brings back on whole nodes.
@@ -118,6 +121,36 @@ struct EndedTieringTests {
         cluster.run(seconds: 5)
         try expectEqual(offsets(in: cluster) { $0.logStartOffset }, [start])
         try expectEqual(offsets(in: cluster) { $0.localStartOffset }, [start])
+    }
+
+    @Test func `jobs that a queue holds do not delay it`() throws {
+        let cluster = try TieredCluster()
+        try fill(cluster)
+        var backoff = IncrementalAlterConfigsRequest()
+        backoff.resources = [.init()]
+        (backoff.resources[0].resourceType, backoff.resources[0].resourceName) = (32, "g")
+        backoff.resources[0].configs = [.init()]
+        backoff.resources[0].configs[0].name = "share.retry.backoff.ms"
+        backoff.resources[0].configs[0].value = "300000"
+        try expectEqual(cluster.nodes.ask(backoff, version: 1).errors, [])
+        let leader = try cluster.leader()
+        let command = ShareCommand(group: "g", stateEpoch: 1, .start(at: 0))
+        _ = try cluster.on(leader) { try? $0.replica.propose(RaftPayload(command.entry)) }
+        try cluster.wait("the queue holds every record") {
+            let image = cluster[leader].image
+            let firstHeld: Offset = try cluster.on(leader) {
+                $0.events.features.recordHolds.firstNeeded(in: $0, by: image)
+            }
+            return firstHeld == 0
+        }
+        let start = try end(in: cluster)
+        #expect(start > 50)
+        try cluster.nodes.finalizeHiding()
+        try cluster.flush()
+        try cluster.wait("the remote log is forgotten") { try !cluster.remote().isTiered }
+        try cluster.wait("every replica has deleted the jobs") {
+            try offsets(in: cluster) { $0.logStartOffset } == [start]
+        }
     }
 
     @Test func `a topic without local retention loses nothing, and leaves the bucket when final`()

@@ -426,6 +426,8 @@ final class DurableMachine: StateMachine {
     var mayInstall: (() -> Bool)?
     var mayWrite: (() -> Bool)?
     weak var replica: PartitionReplica?
+    /// For each snapshot that it began to receive, whether the WAL had a record of the replica then.
+    private(set) var hadRecordAtSnapshots: [Bool] = []
 
     init(_ group: UInt64, _ id: ReplicaID, _ state: KeptState, _ ledger: AppliedLedger) throws {
         self.group = group
@@ -473,7 +475,8 @@ final class DurableMachine: StateMachine {
     }
 
     func makeSnapshotSink(_ metadata: SnapshotMetadata) throws -> any SnapshotSink {
-        DurableSink(self, metadata)
+        hadRecordAtSnapshots.append(replica?.storage.hasDurableState == true)
+        return DurableSink(self, metadata)
     }
 
     fileprivate func install(_ content: ByteSlice, _ metadata: SnapshotMetadata) throws {
