@@ -64,6 +64,11 @@ struct LoginLine<Request: Sendable>: Sendable {
         guard let index = running.firstIndex(of: claim) else { return }
         running.remove(at: index)
         places -= 1
+        // A place that is never given back would in the end keep out every login.
+        precondition(
+            !waiting.isEmpty || places == running.count,
+            "\(running.count) logins have their turns and none waits, but \(places) places are taken"
+        )
     }
 
     /// The newest waiting login of the address, name and secret that hold the most places.

@@ -92,6 +92,7 @@ package final class PortMemory: Sendable {
         mutating func end(_ id: Int) {
             stopWaiting(id)
             used -= held.removeValue(forKey: id) ?? 0
+            precondition(!held.isEmpty || used == 0, "\(used) bytes are in use without a lease")
         }
 
         /// Closes only clients that are slower than `own`.
