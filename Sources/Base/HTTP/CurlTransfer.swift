@@ -134,6 +134,13 @@ final class CurlTransfer {
         context.map { Unmanaged<CurlTransfer>.fromOpaque($0).takeUnretainedValue() }
     }
 
+    /// Whether a timeout is that of the lowest speed, whose text does not say that it is one.
+    ///
+    /// libcurl has one code for all its timeouts, so only the text distinguishes them.
+    private static func isLowSpeedTimeout(_ text: String) -> Bool {
+        text.hasPrefix("Operation too slow")
+    }
+
     /// Returns the transfer's result, once libcurl has ended it with `code`.
     func result(_ code: CURLcode) -> Result<HTTPResponse, HTTPError> {
         // A server may refuse an upload and close the connection before it has read the body.
@@ -156,7 +163,7 @@ final class CurlTransfer {
                 "; check the endpoint's port, and http or https"
             case CURLE_COULDNT_RESOLVE_HOST, CURLE_COULDNT_CONNECT:
                 "; check the endpoint, and that its server runs"
-            case CURLE_OPERATION_TIMEDOUT where text.hasPrefix("Operation too slow"):
+            case CURLE_OPERATION_TIMEDOUT where Self.isLowSpeedTimeout(text):
                 ", so the request timed out"
             default: ""
             }

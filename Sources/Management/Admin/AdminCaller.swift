@@ -53,7 +53,7 @@ struct AdminCaller: Sendable {
                 .keptTopic(let topic, _), .endedEarly(let topic, _, _):
                 mayDescribe(topic: topic)
             case .damaged(_, let records): mayDescribe(topic: records.topic)
-            case .condition(_, let kind, _)
+            case .condition(_, let kind, _, _)
             where Self.kindsNamingGroups.contains(where: kind.hasPrefix):
                 seesEveryTopic && seesEveryGroup
             case .objectStore, .condition: seesEveryTopic

@@ -60,6 +60,7 @@ extension NodeChangeResult {
         case .unknownNode: .error(404, "there is no node \(node)")
         case .refused(let reason): .error(409, reason)
         case .unavailable(let reason): .error(503, reason)
+        case .movingKeptReplicas(let reason): .error(503, reason, code: .keptReplicasMoving)
         }
     }
 }

@@ -75,9 +75,18 @@ package struct AdminResponse: Sendable, Equatable {
         AdminResponse(status: status, contentType: "application/json", body: value.text + "\n")
     }
 
-    /// An error response: one JSON object with the status and a message that names the remedy.
-    package static func error(_ status: Int, _ message: String) -> AdminResponse {
-        .json(.object(["error": .string(message), "status": .integer(status)]), status: status)
+    /// An error response: one JSON object with a message that names the remedy, the status, and a
+    /// code, which by default is the status's.
+    package static func error(
+        _ status: Int,
+        _ message: String,
+        code: AdminErrorCode? = nil
+    ) -> AdminResponse {
+        let code = code ?? AdminErrorCode(status: status)
+        let body = JSONValue.object([
+            "error": .string(message), "status": .integer(status), "code": .string(code.rawValue),
+        ])
+        return .json(body, status: status)
     }
 
     static func plain(_ text: String, status: Int = 200) -> AdminResponse {

@@ -445,7 +445,8 @@ package final class AdminRoutes: Sendable {
             404,
             near.isEmpty
                 ? "no such path; expected one of \(known.joined(separator: ", "))"
-                : "no such path \(shown)\(near)"
+                : "no such path \(shown)\(near)",
+            code: .unknownRoute
         )
     }
 }

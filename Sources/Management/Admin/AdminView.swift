@@ -60,6 +60,8 @@ package enum NodeChangeResult: Sendable, Equatable {
     case unknownNode
     case refused(reason: String)
     case unavailable(reason: String)
+    /// The node has only replicas that are kept for undo, which are moving away.
+    case movingKeptReplicas(reason: String)
 }
 
 /// Whether a node serves clients.
@@ -256,7 +258,7 @@ package struct ClusterHealth: Sendable, Equatable {
         /// A node cannot use the object store; without a node, the issue concerns recovery points.
         case objectStore(node: Int32?, String)
         /// A condition that a component of a node reports; `kind` is in snake case.
-        case condition(node: Int32, kind: String, message: String)
+        case condition(node: Int32, kind: String, message: String, subject: String? = nil)
         /// Partitions of the topic have one replica, in a cluster of several; `nodes` could take more.
         case oneReplica(topic: String, nodes: [Int32])
         /// Partitions of the topic have two replicas, and so need both.

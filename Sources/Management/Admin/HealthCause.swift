@@ -113,7 +113,7 @@ extension ClusterHealth.Issue {
     var node: Int32? {
         switch self {
         case .nodeDown(let node), .diskFull(let node), .offline(let node, _, _),
-            .damaged(let node, _), .condition(let node, _, _):
+            .damaged(let node, _), .condition(let node, _, _, _):
             node
         case .objectStore(let node, _): node
         case .leaderless, .underReplicated, .oneReplica, .twoReplicas, .awaitsReplicas,

@@ -65,9 +65,12 @@ struct HealthGroup {
                     missing.flatMap {
                         causes(ofMissing: $0, in: .leaderless(topic: topic, partition: partition))
                     }
-                case .condition(_, let kind, _): issue.link.map { [.link($0, kind: kind)] } ?? []
+                case .condition(_, let kind, _, let link?) where kind.hasPrefix("link_"):
+                    [.link(link, kind: kind)]
                 case .other: outages(of: issue)
-                case .oneReplica, .twoReplicas, .cachedWriteLoss, .keptTopic, .endedEarly: []
+                case .oneReplica, .twoReplicas, .cachedWriteLoss, .keptTopic, .endedEarly,
+                    .condition:
+                    []
                 }
             return found.isEmpty ? [Self.unexplained(issue)] : found
         }
@@ -75,7 +78,7 @@ struct HealthGroup {
         private static func unexplained(_ issue: Issue) -> Cause {
             switch issue {
             case .awaitsReplicas: .unexplained(kind: "leaderless", text: nil)
-            case .condition(_, let kind, let text): .unexplained(kind: kind, text: text)
+            case .condition(_, let kind, let text, _): .unexplained(kind: kind, text: text)
             case .endedEarly(_, _, let reason): .unexplained(kind: issue.kind, text: reason)
             case .other, .logFull: .unexplained(kind: issue.kind, text: issue.message)
             default: .unexplained(kind: issue.kind, text: nil)
@@ -341,19 +344,8 @@ extension ClusterHealth.Issue {
     /// The message without the node that reports it.
     fileprivate var text: String {
         switch self {
-        case .objectStore(_, let text), .condition(_, _, let text): text
+        case .objectStore(_, let text), .condition(_, _, let text, _): text
         default: message
         }
-    }
-
-    /// The link that a condition is about.
-    ///
-    /// A node reports a condition as a kind and a text only. In every release, a link's text begins
-    /// with "link NAME: ".
-    fileprivate var link: String? {
-        guard case .condition(_, let kind, let text) = self, kind.hasPrefix("link_"),
-            text.hasPrefix("link ")
-        else { return nil }
-        return String(text.dropFirst(5).prefix { $0 != ":" })
     }
 }

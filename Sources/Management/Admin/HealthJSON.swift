@@ -51,7 +51,7 @@ extension ClusterHealth.Issue {
         case .offline: "offline"
         case .damaged: "damaged"
         case .objectStore: "object_store"
-        case .condition(_, let kind, _): kind
+        case .condition(_, let kind, _, _): kind
         case .oneReplica: "one_replica"
         case .endedEarly: ClusterHealth.endedEarlyKind
         case .twoReplicas: "two_replicas"
@@ -72,7 +72,7 @@ extension ClusterHealth.Issue {
                 ("topic", .string(topic)), ("partition", .integer(partition)),
                 ("missing", .array(missing.map { .integer($0) })),
             ]
-        case .nodeDown(let node), .diskFull(let node), .condition(let node, _, _):
+        case .nodeDown(let node), .diskFull(let node), .condition(let node, _, _, _):
             members += [("node", .integer(node))]
         case .offline(let node, let topic, let partition):
             members += [
@@ -110,7 +110,7 @@ extension ClusterHealth.Issue {
             "offsets \(records.offsets.lowerBound) to \(records.offsets.upperBound - 1) of"
                 + " \(records.topic)-\(records.partition) are damaged in \(records.file) on node \(node)"
         case .objectStore(let node, let text): node.map { "node \($0): \(text)" } ?? text
-        case .condition(let node, _, let text): "node \(node): \(text)"
+        case .condition(let node, _, let text, _): "node \(node): \(text)"
         case .oneReplica(let topic, let nodes):
             "topic \(topic) has \(HealthCause.oneReplica); "
                 + ClusterHealth.replicationRemedy(topic: topic, nodes: nodes)

@@ -6,7 +6,14 @@ import Platform
 package struct ConfigurationError: Error, Equatable, CustomStringConvertible {
     package static let exitCode: Int32 = 78
 
+    /// Why a file could not be read.
+    enum FileCause: Equatable {
+        case notText
+        case system(errno: Int32)
+    }
+
     package let errors: [String]
+    private(set) var fileCause: FileCause?
 
     package init(_ errors: [String]) {
         precondition(!errors.isEmpty, "a configuration error needs at least one message")
@@ -15,6 +22,11 @@ package struct ConfigurationError: Error, Equatable, CustomStringConvertible {
     }
 
     package init(_ failure: String) { self.init([failure]) }
+
+    init(_ failure: String, _ cause: FileCause) {
+        self.init(failure)
+        fileCause = cause
+    }
 
     package var message: String { errors.joined(separator: "\n") }
     package var description: String { message }

@@ -17,7 +17,7 @@ struct Machine {
             _ = try readFile(path)
             return true
         } catch {
-            return error == TextFile.notText(path) || error == TextFile.failure(EACCES, path)
+            return error.fileCause == .notText || error.fileCause == .system(errno: EACCES)
         }
     }
 
@@ -33,7 +33,7 @@ struct Machine {
         do {
             return Array(try readFile(path).utf8)
         } catch {
-            guard error == TextFile.notText(path) else { throw error }
+            guard error.fileCause == .notText else { throw error }
             return try TextFile.bytes(path)
         }
     }

@@ -25,9 +25,6 @@ package final class DirectoryInspection {
         package init() {}
     }
 
-    /// The message of a finding about a file that no node writes.
-    package static let foreignFile = "not a file of the node"
-
     package private(set) var findings: [Finding] = []
     /// Whether other nodes share, or may share, the node's Raft groups.
     package private(set) var isClusterMember = false
@@ -267,7 +264,7 @@ package final class DirectoryInspection {
         }
         let entries = try names(in: path) + names(in: wal.directory).map { "wal/" + $0 }
         for entry in entries where !DirectoryLayout.isOwn(entry) {
-            all.append(Finding(.note, "\(path)/\(entry)", Self.foreignFile))
+            all.append(.foreignFile("\(path)/\(entry)"))
         }
         let hosted = Set(partitions.map { "\($0.id)" })
         for name in try names(in: path + "/topics")

@@ -15,6 +15,8 @@ package struct Finding: Sendable, Equatable {
     package let partition: TopicPartition?
     package let offsets: Range<Offset>?
     package let message: String
+    /// Whether it is about a file that the node did not write.
+    package private(set) var isForeignFile = false
 
     init(
         _ severity: Severity,
@@ -28,6 +30,12 @@ package struct Finding: Sendable, Equatable {
         self.message = message
         self.partition = partition
         self.offsets = offsets
+    }
+
+    static func foreignFile(_ path: String) -> Self {
+        var finding = Self(.note, path, "not a file of the node")
+        finding.isForeignFile = true
+        return finding
     }
 }
 

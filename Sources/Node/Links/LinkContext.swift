@@ -53,11 +53,12 @@ struct LinkContext: Sendable {
         )
     }
 
-    func fail(_ topic: MirroredTopic, because reason: String) async throws(MetadataError) {
-        try await write(.link(.fail(topicID: topic.topic.id, reason: reason)))
+    func fail(_ topic: MirroredTopic, with failure: TopicFailure) async throws(MetadataError) {
+        let stored = failure.stored(at: image.featureLevel)
+        try await write(.link(.fail(topicID: topic.topic.id, stored)))
         log.error(
             "a mirrored topic has failed",
-            ["link": topic.link.name, "topic": topic.topic.name, "reason": reason]
+            ["link": topic.link.name, "topic": topic.topic.name, "reason": failure.reason]
         )
     }
 }

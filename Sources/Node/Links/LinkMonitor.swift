@@ -58,7 +58,7 @@ final class LinkMonitor: Sendable {
         let byLink = Dictionary(grouping: await local.statuses(in: image), by: \.linkID)
         var (readings, shares): ([LinkMetrics.Reading], [KafkaUUID: Double]) = ([], [:])
         var conditions: [String: NodeCondition] = [:]
-        var failures: [(topic: MirroredTopic, reason: String)] = []
+        var failures: [(topic: MirroredTopic, failure: TopicFailure)] = []
         for link in image.links.all {
             let topics = image.topics(of: link)
             let fetched = Dictionary(
@@ -68,9 +68,9 @@ final class LinkMonitor: Sendable {
             let total = fetched.values.reduce(0) { $0 + $1.topic.partitions.count }
             if !led.isEmpty { shares[link.id] = Double(led.count) / Double(max(total, led.count)) }
             for status in led where failures.last?.topic.topic.name != status.partition.topic {
-                guard let topic = fetched[status.partition.topic], let reason = status.reasonToFail
+                guard let topic = fetched[status.partition.topic], let failure = status.topicFailure
                 else { continue }
-                failures.append((topic, "\(status.partition): \(reason)"))
+                failures.append((topic, failure))
             }
 
             let mirrors = Set(topics.filter { !$0.mirror.isCommitted }.map(\.topic.name))
@@ -99,7 +99,7 @@ final class LinkMonitor: Sendable {
                 found += Self.conditions(
                     .error,
                     "link_failed",
-                    topics.compactMap(\.failure),
+                    topics.compactMap(\.failureMessage),
                     of: link
                 )
             }
@@ -112,7 +112,7 @@ final class LinkMonitor: Sendable {
         metrics.set(readings)
         publish(conditions)
         // A failure that is not recorded now is found again by the next check.
-        for (topic, reason) in failures { try? await context.fail(topic, because: reason) }
+        for (topic, failure) in failures { try? await context.fail(topic, with: failure) }
         return byLink.values.reduce(0) { $0 + $1.count }
     }
 
@@ -150,7 +150,12 @@ final class LinkMonitor: Sendable {
         of link: ClusterLink
     ) -> [NodeCondition] {
         issues.abridged(to: maxConditions).map {
-            NodeCondition(severity: severity, kind: kind, message: "link \(link.name): \($0)")
+            NodeCondition(
+                severity: severity,
+                kind: kind,
+                message: "link \(link.name): \($0)",
+                subject: link.name
+            )
         }
     }
 
@@ -176,14 +181,21 @@ extension MirrorStatus {
         return "it has records that the link does not know as its copies, as after a restore or an"
             + " unfinished rejoin; delete the topic here to have it copied again, or rejoin it"
     }
+
+    /// ``reasonToFail`` as the metadata records it.
+    var topicFailure: TopicFailure? {
+        let cause = phase == .awaitingFollow ? nil : failure?.kind.cause
+        return reasonToFail.map {
+            TopicFailure(cause ?? .other, "\(partition): \($0)", hasRemedy: true)
+        }
+    }
 }
 
 extension MirroredTopic {
-    fileprivate var failure: String? {
-        guard case .failed(let reason) = mirror.state else { return nil }
+    var failureMessage: String? {
+        guard case .failed(let failure) = mirror.state else { return nil }
         let remedy = "fail it over to use its records, or delete it here to have it copied anew"
-        let text =
-            FailureReason.hasRemedy(reason) ? reason : FailureReason.text(reason, remedy: remedy)
+        let text = failure.hasRemedy ? failure.reason : "\(failure.reason); \(remedy)"
         return "topic \(topic.name) has failed: \(text)"
     }
 }

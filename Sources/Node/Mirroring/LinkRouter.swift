@@ -344,7 +344,7 @@ final class LinkRouter: @unchecked Sendable {
         }
         guard expected == .zero || topic.id == .zero || topic.id == expected else {
             let reason =
-                "\(FailureReason.recreatedForPartition): its ID is \(topic.id), not \(expected)"
+                "the source's topic was re-created: its ID is \(topic.id), not \(expected)"
             suspect(mirror, of: MirrorFailure(.recreated, reason))
             return nil
         }

@@ -1,3 +1,4 @@
+import ClusterMetadata
 import KafkaProtocol
 
 /// The reason why a partition cannot continue copying; the copied records stay.
@@ -20,12 +21,12 @@ package struct MirrorFailure: Error, Sendable, Equatable, CustomStringConvertibl
     }
 
     package let kind: Kind
-    /// A ``FailureReason`` with a remedy.
+    /// The finding and, after a semicolon, the remedy.
     package let description: String
 
     package init(_ kind: Kind, _ finding: String, remedy: String? = nil) {
         self.kind = kind
-        description = FailureReason.text(finding, remedy: remedy ?? kind.remedy)
+        description = "\(finding); \(remedy ?? kind.remedy)"
     }
 
     static func otherRecords(at offset: Offset) -> Self {
@@ -48,27 +49,17 @@ package struct MirrorFailure: Error, Sendable, Equatable, CustomStringConvertibl
     }
 }
 
-/// Writes and reads the reason of a failed mirror: a finding and, after a semicolon, maybe a remedy.
-///
-/// The metadata stores only this text, also from older releases, so it has no code to compare.
-package enum FailureReason {
-    /// A re-created topic, as a partition's leader finds it.
-    static let recreatedForPartition = "the source's topic was re-created"
-    /// The same, as the metadata leader finds it.
-    package static let recreatedForTopic = "the source's topic was deleted and created again"
-
-    package static func text(_ finding: String, remedy: String) -> String {
-        "\(finding); \(remedy)"
-    }
-
-    package static func hasRemedy(_ reason: String) -> Bool { reason.contains(";") }
-
-    package static func isRecreation(_ reason: String) -> Bool {
-        [recreatedForPartition, recreatedForTopic].contains { reason.firstRange(of: $0) != nil }
-    }
-}
-
 extension MirrorFailure.Kind {
+    /// What the metadata records when the failure stops the whole topic.
+    package var cause: TopicFailure.Cause {
+        switch self {
+        case .recreated: .recreated
+        case .compacted: .compacted
+        case .expired: .expired
+        case .truncated, .malformed, .unsupported, .restored, .replaced: .other
+        }
+    }
+
     fileprivate var remedy: String {
         let anew = "delete it here to have it copied anew"
         return switch self {

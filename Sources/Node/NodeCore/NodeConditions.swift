@@ -13,11 +13,14 @@ package struct NodeCondition: Sendable, Equatable {
     package let kind: String
     /// A sentence that names the remedy.
     package let message: String
+    /// The name of the link, or of the table's topic, that the condition is about.
+    package var subject: String?
 
-    package init(severity: Severity, kind: String, message: String) {
+    package init(severity: Severity, kind: String, message: String, subject: String? = nil) {
         self.severity = severity
         self.kind = kind
         self.message = message
+        self.subject = subject
     }
 }
 

@@ -47,6 +47,7 @@ package struct ReplicaReport: Sendable, Equatable, BinaryCodable {
         \.cachedWrites,
         as: .trailing(.pair(groups, Layout.list(.pair(UInt64.layout, losses)).keyed()))
     )
+    .then(\.subjects, as: .trailing(.list(.shortText, count: .uint8)))
 
     private static let groups = Layout<Set<UInt64>>.set(sortedBy: \.self)
     private static let offsets = Int64.layout.nonNegative.typed(as: Offset.self).range.map(
@@ -81,9 +82,43 @@ package struct ReplicaReport: Sendable, Equatable, BinaryCodable {
         set { conditions = newValue }
     }
 
-    /// `nil` if there is nothing to report, as always below feature level 4.
+    /// The subject of each of the ``worstConditions``, or an empty text; `nil` if none has one, as
+    /// always below feature level 6.
+    private var subjects: [String]? {
+        get {
+            let all = worstConditions.map { $0.subject ?? "" }
+            return all.allSatisfy(\.isEmpty) ? nil : all
+        }
+        set {
+            let all = newValue ?? conditions.map(Self.link(inTextOf:))
+            for (index, subject) in zip(conditions.indices, all) where !subject.isEmpty {
+                conditions[index].subject = subject
+            }
+        }
+    }
+
+    /// The link that a condition is about, or an empty text, in a report without subjects.
+    ///
+    /// Below feature level 6 a node sends only a kind and a text. In every release, a link's text
+    /// begins with "link NAME: ".
+    private static func link(inTextOf condition: NodeCondition) -> String {
+        guard condition.kind.hasPrefix("link_"), condition.message.hasPrefix("link ") else {
+            return ""
+        }
+        return String(condition.message.dropFirst(5).prefix { $0 != ":" })
+    }
+
+    /// For a cluster below feature level 6.
+    package mutating func removeSubjects() {
+        for index in conditions.indices { conditions[index].subject = nil }
+    }
+
+    /// `nil` if there is nothing to report and no field follows, as always below feature level 4.
     private var cachedWrites: (Set<UInt64>, [UInt64: CachedWrites.Losses])? {
-        get { lackingCachedWrites.isEmpty && losses.isEmpty ? nil : (lackingCachedWrites, losses) }
+        get {
+            let isEmpty = lackingCachedWrites.isEmpty && losses.isEmpty && subjects == nil
+            return isEmpty ? nil : (lackingCachedWrites, losses)
+        }
         set { (lackingCachedWrites, losses) = newValue ?? ([], [:]) }
     }
 }

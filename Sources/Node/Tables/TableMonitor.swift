@@ -109,7 +109,8 @@ final class TableMonitor: Sendable {
             kind: "table_gap",
             message: "the table of \(entry.topic) differs from its topic: "
                 + gaps.suffix(gapsPerWarning).map(\.sentence).joined(separator: "; ")
-                + "\(more); see `chronik table describe \(entry.topic)`"
+                + "\(more); see `chronik table describe \(entry.topic)`",
+            subject: entry.topic
         )
     }
 

@@ -186,9 +186,11 @@ actor NodeLifecycle: LoopActor, MembershipObserver {
     }
 
     private static func describe(_ error: any Error) -> String {
-        guard case .cannotListen(_, let reason) = error as? NetworkError else { return "\(error)" }
+        guard let error = error as? NetworkError, case .cannotListen = error else {
+            return "\(error)"
+        }
         let advice =
-            reason == String(cString: strerror(EADDRINUSE))
+            error.cause == .addressInUse
             ? "stop the process that listens there, or set another address (listen.addr, raft.addr)"
             : "a machine listens on addresses of its own: check node.id, or listen on 0.0.0.0 and "
                 + "set the advertised addresses (advertised.addr, advertised.raft.addr)"

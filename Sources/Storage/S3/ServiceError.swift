@@ -52,6 +52,11 @@ struct ServiceError: CustomStringConvertible {
     /// Whether newer credentials may help.
     var refusesCredentials: Bool { isExpired || Self.credentialCodes.contains(code) }
 
+    /// Stores share no code for a checksum that they do not support, so this reads the text.
+    private var refusesChecksum: Bool {
+        status == 400 && description.lowercased().contains("checksum")
+    }
+
     /// For an error that is not about one object's existence or size.
     var reason: ObjectStoreError.Reason {
         if status == 507 || Self.noSpaceCodes.contains(code) { return .noSpace }
@@ -81,8 +86,7 @@ struct ServiceError: CustomStringConvertible {
         case ("NotImplemented", _), (_, 501):
             return "the store must support conditional writes and ListObjectsV2; if it refuses "
                 + "CRC-32C checksums, set object.store.checksum.header to false"
-        // Stores share no code for an unsupported checksum, and this only chooses the advice.
-        case (_, 400) where description.lowercased().contains("checksum"):
+        case _ where refusesChecksum:
             return "set object.store.checksum.header to false"
         default: return "check object.store.endpoint and object.store.path.style"
         }

@@ -356,8 +356,11 @@ import Testing
                 Issue.record("\(String(describing: taken))")
                 return
             }
+            expectEqual(taken?.cause, .addressInUse)
             listener.close()
             let refused = await Self.error { _ = try await Machine.loop.connect(address) }
+            expectEqual(refused?.cause, .connectionRefused)
+            expectNil(NetworkError.refused(address: "a", reason: "TLS: connection refused").cause)
             guard case .refused? = refused else {
                 Issue.record("\(String(describing: refused))")
                 return

@@ -135,7 +135,7 @@ struct LinkTests {
         // All or none.
         expectTrue(move(2, 1, to: .paused) != nil)
         expectTrue(state(2) == .mirroring)
-        run(.fail(topicID: Cluster.id(1), reason: "late"))
+        run(.fail(topicID: Cluster.id(1), .init(uncoded: "late")))
         expectEqual(state(1), Self.forced)
         expectEqual(cluster.image.topic("a")?.isReadOnly, true)
         expectNil(move(1, to: Self.promoted))
@@ -144,9 +144,49 @@ struct LinkTests {
 
     @Test mutating func `a topic that fails while draining cancels the promotion of the others`() {
         move(1, 2, to: .promoting(Self.draining))
-        for reason in ["truncated", "later"] { run(.fail(topicID: Cluster.id(1), reason: reason)) }
-        expectEqual(state(1), .failed(reason: "truncated"))
+        for reason in ["truncated", "later"] {
+            run(.fail(topicID: Cluster.id(1), .init(uncoded: reason)))
+        }
+        expectEqual(state(1), .failed(.init(uncoded: "truncated")))
         expectEqual(state(2), .mirroring)
+    }
+
+    @Test mutating func `the cause of a failure is stored from level 6 on`() {
+        let failure = TopicFailure(.recreated, "x; y", hasRemedy: false)
+        run(.fail(topicID: Cluster.id(1), failure))
+        expectEqual(state(1), .failed(.init(uncoded: "x; y")))
+        cluster.commit(cluster.controller.decide { $0.add([.featureLevel(.level6)]) })
+        run(.fail(topicID: Cluster.id(2), failure))
+        expectEqual(state(2), .failed(failure))
+    }
+
+    @Test func `a failure keeps its cause in a command and in a record`() throws {
+        let coded = TopicFailure(.expired, "x; y", hasRemedy: false)
+        for (failure, tags) in [(coded, [22, 8]), (coded.stored(at: .level5), [8, 3])] {
+            let command = LinkCommand.fail(topicID: Cluster.id(1), failure)
+            let state = TopicMirror.State.failed(failure)
+            try expectEqual(LinkCommand(decoding: command.encoded()), command)
+            try expectEqual(TopicMirror.State(decoding: state.encoded()), state)
+            expectEqual([Int(command.encoded()[0]), Int(state.encoded()[0])], tags)
+        }
+    }
+
+    @Test func `a failure that a released version stored gets its cause from its text`() throws {
+        let stored: [(String, TopicFailure.Cause, Bool)] = [
+            ("a-0: the source's topic was re-created: its ID is x, not y; fail", .recreated, true),
+            ("the source's topic was deleted and created again: its id is x", .recreated, false),
+            ("a-0: the source has compacted records from offset 3 on; raise", .compacted, true),
+            ("a-0: the source has deleted offsets 1 to 2; raise", .expired, true),
+            ("the source has no such topic with the id x", .other, false),
+        ]
+        for (text, cause, hasRemedy) in stored {
+            let bytes = ByteSlice([3] + text.encoded().array)
+            let failure = TopicFailure(uncoded: text)
+            try expectEqual(TopicMirror.State(decoding: bytes), .failed(failure))
+            expectEqual(TopicMirror.State.failed(failure).encoded(), bytes)
+            expectEqual(failure.cause, cause)
+            expectEqual(failure.hasRemedy, hasRemedy)
+        }
     }
 
     @Test mutating func `a link ends with its last topic, and only then can be deleted`() {
@@ -181,7 +221,7 @@ struct LinkTests {
         expectNil(rejoin(3, mayMoveAside: false))
         expectEqual(cluster.image.topic("own")?.isReadOnly, true)
         expectEqual(run(anew), .invalidRequest)
-        run(.fail(topicID: Cluster.id(3), reason: "longer"))
+        run(.fail(topicID: Cluster.id(3), .init(uncoded: "longer")))
         expectNil(rejoin(3, mayMoveAside: true))
         expectNil(run(anew))
         expectTrue(cluster.image.topic("own")?.id == Cluster.id(4))

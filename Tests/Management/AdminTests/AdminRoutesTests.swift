@@ -116,6 +116,32 @@ struct `The admin routes` {
         )
     }
 
+    @Test func `an unknown route has another code than an unknown node`() async {
+        expectTrue(await get("/admin/nothing").body.contains(#""code":"unknown_route""#))
+        await expectEqual(
+            get("/admin/cluster/remove-node/9", method: "POST").body,
+            #"{"error":"there is no node 9","status":404,"code":"not_found"}"# + "\n"
+        )
+    }
+
+    @Test func `a removal that waits for kept replicas has a code of its own`() {
+        let moving = NodeChangeResult.movingKeptReplicas(reason: "x").response(of: 1, "removed")
+        expectEqual(moving.status, 503)
+        expectTrue(moving.body.contains(#""code":"kept_replicas_moving""#))
+    }
+
+    @Test func `every other error has the code of its status`() {
+        let codes: [Int: String] = [
+            400: "invalid_request", 401: "unauthenticated", 403: "forbidden", 404: "not_found",
+            405: "method_not_allowed", 409: "conflict", 413: "too_large",
+            415: "unsupported_media_type", 429: "too_many_requests", 500: "internal_error",
+            502: "bad_gateway", 503: "unavailable", 504: "timed_out",
+        ]
+        for (status, code) in codes {
+            expectTrue(AdminResponse.error(status, "x").body.contains(#""code":"\#(code)""#))
+        }
+    }
+
     @Test func `a recovery point is taken by POST, and the points are listed by GET`() async {
         let (take, list) = ("/admin/cluster/recovery-point", "/admin/cluster/recovery-points")
         await expectEqual(get(take).status, 405)

@@ -80,13 +80,21 @@ struct HealthGroupTests {
 
     @Test func `the reports about one link are one issue, and equal ones are one line`() {
         let found = outline([
-            .condition(node: 1, kind: "link_failed", message: "link a: x"),
-            .condition(node: 2, kind: "link_failed", message: "link a: x"),
-            .condition(node: 1, kind: "link_failed", message: "link b: y"),
+            .condition(node: 1, kind: "link_failed", message: "link a: x", subject: "a"),
+            .condition(node: 2, kind: "link_failed", message: "link a: x", subject: "a"),
+            .condition(node: 1, kind: "link_failed", message: "link b: y", subject: "b"),
         ])
         let expected = [
             ["link a has failed topics", "nodes 1 and 2: link a: x"], ["node 1: link b: y"],
         ]
         expectEqual(found, expected)
+    }
+
+    @Test func `a report belongs to the link that is its subject, whatever its text`() {
+        let found = outline([
+            .condition(node: 1, kind: "link_failed", message: "link b: x", subject: "a"),
+            .condition(node: 2, kind: "link_failed", message: "y", subject: "a"),
+        ])
+        expectEqual(found.map(\.first), ["link a has failed topics"])
     }
 }

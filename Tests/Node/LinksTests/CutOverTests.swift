@@ -89,7 +89,7 @@ struct CutOverTests {
     }
 
     @Test(arguments: [
-        TopicMirror.State.paused, .failed(reason: "x"),
+        TopicMirror.State.paused, .failed(.init(uncoded: "x")),
         .rejoining(offsets: [], promotedAt: 0, mayMoveAside: false),
     ])
     mutating func `a topic that is not being copied can only fail over`(state: TopicMirror.State) {

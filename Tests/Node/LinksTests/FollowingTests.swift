@@ -44,13 +44,29 @@ struct FollowingTests {
     @Test
     mutating func `only a mirror that failed for another topic continues when its own is back`() {
         let standIn = [topic("a", 99)]
-        mirrors.set(2, to: .failed(reason: "b-0: the source's log was truncated"))
-        let reasons = rules.plan(for: standIn).failures.map(\.reason)
+        mirrors.set(2, to: .failed(.init(uncoded: "b-0: the source's log was truncated")))
+        let reasons = rules.plan(for: standIn).failures.map(\.failure.reason)
         for reason in reasons + ["a-0: the source's topic was re-created: its ID is x, not y"] {
-            mirrors.set(1, to: .failed(reason: reason))
+            mirrors.set(1, to: .failed(.init(uncoded: reason)))
             #expect(rules.plan(for: standIn).returned.isEmpty)
             expectEqual(rules.plan(for: Mirrors.source).returned.map(\.topic.name), ["a"])
         }
+    }
+
+    @Test mutating func `the cause of a failure decides whether it continues, not its text`() {
+        expectEqual(rules.plan(for: [topic("a", 99)]).failures.map(\.failure.cause), [.recreated])
+        mirrors.set(1, to: .failed(.init(.recreated, "in other words", hasRemedy: false)))
+        let quote = "a header says: the source's topic was re-created"
+        mirrors.set(2, to: .failed(.init(.other, quote, hasRemedy: true)))
+        expectEqual(rules.plan(for: Mirrors.source).returned.map(\.topic.name), ["a"])
+    }
+
+    @Test mutating func `a failure with a semicolon and no remedy gets the general remedy`() {
+        mirrors.set(1, to: .failed(.init(.other, "x; y", hasRemedy: false)))
+        mirrors.set(2, to: .failed(.init(.other, "x, so do y", hasRemedy: true)))
+        let messages = [1, 2].map { rules.image.mirrored(Mirrors.id($0))?.failureMessage }
+        expectEqual(messages[0]?.hasPrefix("topic a has failed: x; y; fail it over"), true)
+        expectEqual(messages[1], "topic b has failed: x, so do y")
     }
 
     @Test mutating func `a promoted topic follows no more`() {

@@ -208,7 +208,7 @@ struct CutRuleTests {
     }
 
     @Test mutating func `a stopped topic that is behind is named with a remedy`() {
-        for state in [TopicMirror.State.paused, .failed(reason: "r")] {
+        for state in [TopicMirror.State.paused, .failed(.init(uncoded: "r"))] {
             mirrors.set(2, to: state)
             #expect(holdUps(.end(10)).isEmpty)
             expectEqual(holdUps(.end(11)).map { $0.remedy.hasPrefix("resume it") }, [true])
@@ -217,14 +217,14 @@ struct CutRuleTests {
 
     @Test mutating func `a failed mirror that is longer than its source has not reached a cut`() {
         #expect(holdUps(.end(8)).isEmpty)
-        mirrors.set(2, to: .failed(reason: "r"))
+        mirrors.set(2, to: .failed(.init(uncoded: "r")))
         expectEqual(holdUps(.end(8)).map(\.detail), ["topic 'b' has failed"])
     }
 
     @Test mutating func `an excluded mirror holds a cut up only until it fails`() {
         mirrors.link.topics.exclude = ["b"]
         expectEqual(holdUps(.end(11)).count, 1)
-        mirrors.set(2, to: .failed(reason: "r"))
+        mirrors.set(2, to: .failed(.init(uncoded: "r")))
         #expect(holdUps(.end(11)).isEmpty)
     }
 

@@ -144,4 +144,22 @@ public enum NetworkError: Error, Equatable, CustomStringConvertible {
         case .other(let errno): String(cString: strerror(errno))
         }
     }
+
+    /// The system's errors that callers act on.
+    package enum Cause { case connectionRefused, addressInUse }
+
+    /// `nil` for any other cause, such as a timeout or a missing route.
+    ///
+    /// The cases are public, and cannot get another payload, so the cause is recovered here from
+    /// the text that `strerror` gave. The simulator writes that text in lower case.
+    package var cause: Cause? {
+        func says(_ reason: String, _ code: Int32) -> Bool {
+            reason.lowercased() == String(cString: strerror(code)).lowercased()
+        }
+        return switch self {
+        case .refused(_, let reason) where says(reason, ECONNREFUSED): .connectionRefused
+        case .cannotListen(_, let reason) where says(reason, EADDRINUSE): .addressInUse
+        default: nil
+        }
+    }
 }

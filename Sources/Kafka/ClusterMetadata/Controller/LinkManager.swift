@@ -26,7 +26,7 @@ enum LinkManager {
         case .promotion(let id, let terms, let steps):
             try MirrorManager.promote(steps, on: terms, of: id, in: &draft)
         case .reclaim(let id, let topics): try MirrorManager.reclaim(topics, for: id, in: &draft)
-        case .fail(let id, let reason): MirrorManager.fail(id, reason, in: &draft)
+        case .fail(let id, let failure): MirrorManager.fail(id, failure, in: &draft)
         case .raiseProducerIDs(let id): ProducerIDManager.raise(above: id, in: &draft)
         case .followRules(let id, let rules):
             return .each(rules) { (rule) throws(MetadataError) in
@@ -125,7 +125,11 @@ enum LinkManager {
         switch saved {
         case .terms, .released(_, _, .failedOver), .released(_, _, .promoted):
             try image.require(.level4, for: "the record of a promotion")
-        case .mirror(_, let mirror):
+        case .mirror(let id, var mirror):
+            if case .failed(let failure) = mirror.state {
+                mirror.state = .failed(failure.stored(at: image.featureLevel))
+                return .mirror(topicID: id, mirror)
+            }
             guard case .promoted(let result) = mirror.state, result.missing > 0 else { break }
             try image.require(.level5, for: "the record of a promotion")
         case .link(let link): try checkFeatureLevel(for: link, in: image)

@@ -196,12 +196,11 @@ enum MirrorManager {
         draft.add(released.map { .link(.reclaimed(linkID: linkID, topic: $0)) })
     }
 
-    static func fail(_ id: KafkaUUID, _ reason: String, in draft: inout MetadataDraft) {
+    static func fail(_ id: KafkaUUID, _ failure: TopicFailure, in draft: inout MetadataDraft) {
         guard let known = draft.image.mirrored(id), !known.mirror.isCommitted else { return }
         var mirror = known.mirror
         // The first reason is kept, because it names the cause.
         if case .failed = mirror.state { return }
-        let kept = String(decoding: reason.utf8.prefix(TopicMirror.maxReasonBytes), as: UTF8.self)
         // Topics that share transactions are promoted together or not at all.
         if case .promoting = mirror.state {
             for other in draft.image.topics(of: known.link)
@@ -211,7 +210,7 @@ enum MirrorManager {
                 draft.add([.link(.mirror(topicID: other.topic.id, cancelled))])
             }
         }
-        mirror.state = .failed(reason: kept)
+        mirror.state = .failed(failure.stored(at: draft.image.featureLevel))
         draft.add([.link(.mirror(topicID: id, mirror))])
     }
 }

@@ -67,7 +67,9 @@ extension LinkCommand: BinaryCodable {
             if case .rejoin(let id, let topics) = $0 { (id, topics) } else { nil }
         },
         Case(7, Self.transition) { if case .transition(let steps) = $0 { steps } else { nil } },
-        Case(8, Self.fail) { if case .fail(let id, let reason) = $0 { (id, reason) } else { nil } },
+        Case(8, Self.fail, as: .standard, TopicFailure.uncodedLayout) {
+            if case .fail(let id, let failure) = $0, !failure.isCoded { (id, failure) } else { nil }
+        },
         Case(9, Self.raiseProducerIDs) {
             if case .raiseProducerIDs(let id) = $0 { id } else { nil }
         },
@@ -89,6 +91,9 @@ extension LinkCommand: BinaryCodable {
         },
         Case(21, Self.reclaim) {
             if case .reclaim(let id, let topics) = $0 { (id, topics) } else { nil }
+        },
+        Case(22, Self.fail, as: .standard, TopicFailure.codedLayout) {
+            if case .fail(let id, let failure) = $0 { (id, failure) } else { nil }
         },
     ])
 }
@@ -158,7 +163,9 @@ extension TopicMirror.State: BinaryCodable {
     package static let layout = Layout<Self>(cases: [
         Case(1, .mirroring),
         Case(2, .paused),
-        Case(3, Self.failed) { if case .failed(let reason) = $0 { reason } else { nil } },
+        Case(3, Self.failed, as: TopicFailure.uncodedLayout) {
+            if case .failed(let failure) = $0, !failure.isCoded { failure } else { nil }
+        },
         Case(4, Self.rejoining) {
             if case .rejoining(let offsets, let time, let mayMove) = $0 {
                 (offsets, time, mayMove)
@@ -173,7 +180,23 @@ extension TopicMirror.State: BinaryCodable {
         Case(7, Self.promoted, as: PromotionResult.layoutWithMissing) {
             if case .promoted(let result) = $0 { result } else { nil }
         },
+        Case(8, Self.failed, as: TopicFailure.codedLayout) {
+            if case .failed(let failure) = $0 { failure } else { nil }
+        },
     ])
+}
+
+extension TopicFailure {
+    fileprivate static let uncodedLayout: Layout<Self> = String.layout.map(
+        { Self(uncoded: $0) },
+        encoding: { $0.reason }
+    )
+    fileprivate static let codedLayout = Layout<Self>(
+        { Self($0, $1, hasRemedy: $2) },
+        \.cause,
+        \.reason,
+        \.hasRemedy
+    )
 }
 
 extension Promotion: BinaryCodable {

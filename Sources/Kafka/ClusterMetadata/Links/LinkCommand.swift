@@ -80,7 +80,8 @@ package enum LinkCommand: Sendable, Equatable {
     /// Makes the link mirror promoted topics again that were deleted here. Since level 4.
     case reclaim(linkID: KafkaUUID, topics: [String])
     /// Cancels the promotion that the topic is draining for; changes nothing once that is committing.
-    case fail(topicID: KafkaUUID, reason: String)
+    /// Below level 6 the failure must be ``TopicFailure/stored(at:)`` that level.
+    case fail(topicID: KafkaUUID, TopicFailure)
     /// New producers get ids above this id, which was seen on the source.
     case raiseProducerIDs(above: Int64)
     /// Sets or removes ACLs, quotas and credentials; each has an outcome. See ``CopiedRules``.

@@ -12,7 +12,7 @@ package struct TopicMirror: Sendable, Equatable {
     package enum State: Sendable, Equatable {
         case mirroring
         case paused
-        case failed(reason: String)
+        case failed(TopicFailure)
         /// A local topic from which the source was promoted at these offsets, by partition. It is
         /// read-only, and is fetched once no partition turns out to be longer.
         case rejoining(offsets: [Offset], promotedAt: WallTime, mayMoveAside: Bool)

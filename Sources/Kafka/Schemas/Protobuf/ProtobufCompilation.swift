@@ -13,6 +13,13 @@ struct ProtobufCompilation {
     let proto3Error: SchemaError?
     let isAdapted: Bool
 
+    /// The wrong option, if it is one of Confluent's, which hold the tags.
+    ///
+    /// libprotobuf's errors have no code; their text names the option.
+    var wrongTagOption: SchemaError? {
+        wrongOption.flatMap { $0.reason.contains("confluent.") ? $0 : nil }
+    }
+
     /// `references` is a `FileDescriptorSet`, and `tags` has the new tags by full name.
     init(
         _ source: [UInt8],

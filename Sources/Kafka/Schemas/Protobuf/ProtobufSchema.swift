@@ -146,7 +146,7 @@ struct ProtobufSchema: SchemaFormat {
         let tags = try ProtobufTags(descriptor: descriptor).tags(after: changes, limits: limits)
         let changed = try compiled(with: CPROTOBUF_UNCHANGED, tags: tags, limits: limits)
         // Tags that are kept only as text would not change.
-        if let wrong = changed.wrongOption, wrong.reason.contains("confluent.") { throw wrong }
+        if let wrong = changed.wrongTagOption { throw wrong }
         return changed.text + footer
     }
 

@@ -94,13 +94,16 @@ package struct ConsoleRights: Sendable {
 package struct ConsoleError: Error, Equatable {
     package let status: Int
     package let message: String
+    /// `nil` for the status's code.
+    private let code: AdminErrorCode?
 
-    package init(_ status: Int, _ message: String) {
+    package init(_ status: Int, _ message: String, code: AdminErrorCode? = nil) {
         self.status = status
         self.message = message
+        self.code = code
     }
 
-    var response: AdminResponse { .error(status, message) }
+    var response: AdminResponse { .error(status, message, code: code) }
 }
 
 /// The routes under `/api/v1` that the node serves, as `console/openapi.json` describes them.

@@ -128,7 +128,7 @@ final class ConsoleRoutes: Sendable {
         let known =
             ConsoleLogins.Route.allCases.map(\.rawValue) + ConsoleOperation.allCases.map(\.rawValue)
         let list = known.map { prefix + $0 }.joined(separator: ", ")
-        throw ConsoleError(404, "no such path; expected one of \(list)")
+        throw ConsoleError(404, "no such path; expected one of \(list)", code: .unknownRoute)
     }
 
     private static func perform(

@@ -59,10 +59,10 @@ package enum TextFile {
     }
 
     static func failure(_ code: Int32, _ path: String) -> ConfigurationError {
-        ConfigurationError("\(path): \(String(cString: strerror(code)))")
+        ConfigurationError("\(path): \(String(cString: strerror(code)))", .system(errno: code))
     }
 
     static func notText(_ path: String) -> ConfigurationError {
-        ConfigurationError("\(path): not UTF-8; save it in that encoding")
+        ConfigurationError("\(path): not UTF-8; save it in that encoding", .notText)
     }
 }

@@ -296,7 +296,8 @@ extension ClusterView {
                     .condition(
                         node: node.rawValue,
                         kind: condition.kind,
-                        message: image.namingKeptTopics(in: condition.message)
+                        message: image.namingKeptTopics(in: condition.message),
+                        subject: condition.subject
                     )
                 )
             }

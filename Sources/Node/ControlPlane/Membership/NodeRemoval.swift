@@ -37,7 +37,7 @@ package struct NodeRemoval: Sendable {
             try image.checkWithoutReplicas(id)
         } catch {
             return isMovingKept
-                ? .unavailable(reason: error.message) : .refused(reason: error.message)
+                ? .movingKeptReplicas(reason: error.message) : .refused(reason: error.message)
         }
         if let known = image.broker(id),
             known.status == .leaving || (known.isDraining && !known.isFenced)

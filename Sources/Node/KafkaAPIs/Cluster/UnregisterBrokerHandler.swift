@@ -41,7 +41,8 @@ struct UnregisterBrokerHandler: RequestHandler {
         case .done: return .done
         case .unknownNode: return .init(.brokerIdNotRegistered, "no broker \(id) is registered")
         case .refused(let reason): return .init(.invalidRequest, reason)
-        case .unavailable(let reason): return .init(.requestTimedOut, reason)
+        case .unavailable(let reason), .movingKeptReplicas(let reason):
+            return .init(.requestTimedOut, reason)
         }
     }
 }

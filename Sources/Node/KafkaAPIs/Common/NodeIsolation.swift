@@ -99,18 +99,8 @@ final class NodeIsolation: Sendable {
             try await loop.connect(SocketAddress(host: endpoint.host, port: endpoint.port)).close()
             return .accepted
         } catch {
-            return error.isConnectionRefused ? .refused : .unreachable
+            return error.cause == .connectionRefused ? .refused : .unreachable
         }
-    }
-}
-
-extension NetworkError {
-    /// Whether the host responded that nothing listens on the port.
-    ///
-    /// `refused` also stands for timeouts and missing routes, and has only the system's text.
-    fileprivate var isConnectionRefused: Bool {
-        guard case .refused(_, let reason) = self else { return false }
-        return reason.lowercased() == "connection refused"
     }
 }
 

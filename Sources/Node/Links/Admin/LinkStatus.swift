@@ -71,7 +71,7 @@ struct LinkStatus {
         var (step, error): (String?, String?)
         var result: PromotionResult?
         switch known.mirror.state {
-        case .failed(let reason): error = reason
+        case .failed(let failure): error = failure.reason
         case .promoting(let promotion): step = "\(promotion.step)"
         case .promoted(let promoted): result = promoted
         case .mirroring, .paused, .rejoining: break

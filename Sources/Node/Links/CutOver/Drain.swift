@@ -57,7 +57,9 @@ struct Drain: Sendable {
             let blocking = found.filter { $0.blocks(accepting: scope.accepted) }
             let (pending, differing) = CutOverRules(topics: rules.topics)
                 .unfinished(await lastBatches.value)
-            for (topic, reason) in differing { try await context.fail(topic, because: reason) }
+            for (topic, reason) in differing {
+                try await context.fail(topic, with: .init(.other, reason, hasRemedy: false))
+            }
             guard differing.isEmpty else { return [] }
             if try await cancel(for: blocking.filter { $0.resolution != .waiting }) { return [] }
             let waits = blocking.map(\.sentence) + pending

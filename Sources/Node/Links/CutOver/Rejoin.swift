@@ -26,10 +26,8 @@ struct Rejoin: Sendable {
                 candidates.append(topic)
             } else {
                 let id = topic.mirror.sourceTopicID
-                try await context.fail(
-                    topic,
-                    because: "the source has no such topic with the id \(id)"
-                )
+                let reason = "the source has no such topic with the id \(id)"
+                try await context.fail(topic, with: .init(.other, reason, hasRemedy: false))
             }
         }
         guard !candidates.isEmpty else { return [] }
@@ -73,12 +71,18 @@ struct Rejoin: Sendable {
                     + "cluster has, delete the topic here, and register nothing here until the link "
                     + "has copied it anew"
                 : "it is tiered, so save the records that you need, and delete it here"
-            try await context.fail(old, because: FailureReason.text(reason, remedy: remedy))
+            try await context.fail(
+                old,
+                with: .init(.other, "\(reason); \(remedy)", hasRemedy: true)
+            )
             return []
         }
         guard case .rejoining(_, _, mayMoveAside: true) = old.mirror.state else {
             let remedy = "rejoin again and have it moved aside, to the quarantine"
-            try await context.fail(old, because: FailureReason.text(reason, remedy: remedy))
+            try await context.fail(
+                old,
+                with: .init(.other, "\(reason); \(remedy)", hasRemedy: true)
+            )
             return []
         }
         let configs = try await TopicConfigs.ofNew([new], for: link, at: source)[0].get()

@@ -156,6 +156,7 @@ final class HealthCheck: NodeCallHandler {
     private func status(for request: ByteSlice) async -> NodeStatus {
         var status = await cluster.status()
         if request == ReplicaReport.request { status.replicas = await replicaReport() }
+        if cluster.image.featureLevel < .level6 { status.replicas?.removeSubjects() }
         return status
     }
 }

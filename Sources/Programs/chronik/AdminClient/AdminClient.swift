@@ -5,25 +5,27 @@ import Platform
 struct AdminClient {
     /// A response whose status is not 200.
     struct Refusal: CommandErrorConvertible {
+        /// The codes that the command acts on.
+        enum Code: String {
+            /// The node lacks the route, rather than what it names.
+            case unknownRoute = "unknown_route"
+            /// A node cannot be removed until its replicas that are kept for undo have moved.
+            case keptReplicasMoving = "kept_replicas_moving"
+        }
+
         let status: Int
         let message: String
+        /// `nil` for any other code.
+        var code: Code?
         /// Replaces the remedy of a 401.
         var loginRemedy: String?
 
         /// Whether the same request may succeed once the cluster has settled.
         var isTransient: Bool { status == 503 || status == 504 }
 
-        // The admin API's errors have no code, so these two compare the text that released nodes send.
-
-        /// Whether the node lacks the route, rather than what it names.
-        var isUnknownRoute: Bool { status == 404 && message.hasPrefix("no such path") }
-
-        /// Whether a node cannot be removed until its replicas that are kept for undo have moved.
-        var awaitsKeptReplicas: Bool { isTransient && message.contains("kept for undo") }
-
         var commandError: CommandError {
             switch status {
-            case _ where isUnknownRoute:
+            case _ where code == .unknownRoute:
                 CommandError(
                     "the node that was asked does not know this request",
                     remedy: "upgrade it to this command's release, or name another with --admin"
@@ -87,6 +89,21 @@ struct AdminClient {
     /// Whether another node, or the same one later, may respond.
     static func isTransient(_ error: any Error) -> Bool {
         (error as? Refusal)?.isTransient ?? (CommandError(error).exitCode == .unavailable)
+    }
+}
+
+extension AdminClient.Refusal {
+    /// `nil` if the body is not an error of the admin API.
+    init?(status: Int, body: JSONValue?, loginRemedy: String? = nil) {
+        guard let message = body?["error"]?.stringValue else { return nil }
+        self.init(status: status, message: message, loginRemedy: loginRemedy)
+        code = (body?["code"]?.stringValue).map(Code.init(rawValue:)) ?? codeInText
+    }
+
+    /// Derives the code from the message, since the releases up to 0.5.0 send none.
+    private var codeInText: Code? {
+        if status == 404, message.hasPrefix("no such path") { return .unknownRoute }
+        return isTransient && message.contains("kept for undo") ? .keptReplicasMoving : nil
     }
 }
 

@@ -26,17 +26,18 @@ struct AdminTransport {
             try? JSONReader.parse(String(decoding: $0.array, as: UTF8.self)[...])
         }
         if let json, response.status == 200 { return AdminDocument(json) }
-        guard let message = json?["error"]?.stringValue else {
+        let refusal = AdminClient.Refusal(
+            status: response.status,
+            body: json,
+            loginRemedy: endpoint.loginRemedy
+        )
+        guard let refusal else {
             throw CommandError(
                 "\(endpoint.url.appending(path)) does not respond as an admin port does (status \(response.status))",
                 remedy: "give a node's admin.addr with --admin"
             )
         }
-        throw AdminClient.Refusal(
-            status: response.status,
-            message: message,
-            loginRemedy: endpoint.loginRemedy
-        )
+        throw refusal
     }
 
     /// The body of a route that does not respond with JSON.

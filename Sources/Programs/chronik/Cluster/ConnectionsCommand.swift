@@ -83,7 +83,7 @@ struct ConnectionsCommand: Command {
             return try await AdminClient(context).get("admin/cluster/connections", query: query)
         } catch let refusal as AdminClient.Refusal where refusal.status == 400 {
             throw CommandError.usage(refusal.message)
-        } catch let refusal as AdminClient.Refusal where refusal.isUnknownRoute {
+        } catch let refusal as AdminClient.Refusal where refusal.code == .unknownRoute {
             throw CommandError(
                 "the node that was asked does not list connections",
                 remedy: "upgrade it to 0.4.0 or later, or name another with --admin"

@@ -147,7 +147,7 @@ struct DecommissionCommand: Command {
         do {
             let path = "admin/cluster/remove-node/\(id)"
             try await admin.post(path, retryingFor: removalMilliseconds, context)
-        } catch let refusal as AdminClient.Refusal where refusal.awaitsKeptReplicas {
+        } catch let refusal as AdminClient.Refusal where refusal.code == .keptReplicasMoving {
             // The metadata leader moves those replicas, in a time that depends on their size.
             context.output.note("Waiting: \(refusal.message).")
             try await remove(id, admin, context)

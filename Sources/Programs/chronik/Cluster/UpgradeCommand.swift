@@ -81,7 +81,7 @@ struct UpgradeCommand: Command {
                     reason: node.json["reason"]?.stringValue ?? ""
                 )
             }
-        } catch let refusal as AdminClient.Refusal where refusal.isUnknownRoute {
+        } catch let refusal as AdminClient.Refusal where refusal.code == .unknownRoute {
             return [:]
         }
         return checks

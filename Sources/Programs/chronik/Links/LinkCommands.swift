@@ -58,7 +58,7 @@ struct LinkClient {
         do {
             return try LinkView(await admin.get("admin/links/\(name)"))
         } catch let refusal as AdminClient.Refusal
-            where refusal.status == 404 && !refusal.isUnknownRoute
+            where refusal.status == 404 && refusal.code != .unknownRoute
         {
             throw CommandError(refusal.message, remedy: "see `chronik link list`")
         }

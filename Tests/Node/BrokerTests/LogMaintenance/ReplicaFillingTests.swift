@@ -345,7 +345,9 @@ extension TieredCluster {
     fileprivate func fillingWarnings() throws -> [(node: Int32, message: String)] {
         let admin = try unwrap(self[1].node).admin
         return try nodes.perform { _ in await admin.health() }.warnings.compactMap {
-            guard case .condition(let node, "replica_filling", let message) = $0 else { return nil }
+            guard case .condition(let node, "replica_filling", let message, _) = $0 else {
+                return nil
+            }
             return (node, message)
         }
     }

@@ -200,4 +200,26 @@ struct HealthTests {
             #expect(throws: MalformedBytes.self) { try NodeStatus(decoding: bytes.prefix(length)) }
         }
     }
+
+    @Test func `a condition's subject is sent, or else a link's is read from the text`() throws {
+        var report = ReplicaReport(led: [], offline: [], damage: [])
+        report.conditions = [
+            NodeCondition(severity: .warning, kind: "odd", message: "link c: z"),
+            NodeCondition(severity: .warning, kind: "table_gap", message: "y", subject: "t"),
+            NodeCondition(
+                severity: .error,
+                kind: "link_failed",
+                message: "link b: x",
+                subject: "a"
+            ),
+        ]
+        let sent = try ReplicaReport(decoding: report.encoded())
+        expectEqual(sent.conditions.map(\.subject), ["a", nil, "t"])
+
+        report.removeSubjects()
+        // As in release 0.5.0, nothing follows the last condition's text.
+        expectEqual(report.encoded().array.last, UInt8(ascii: "y"))
+        let released = try ReplicaReport(decoding: report.encoded())
+        expectEqual(released.conditions.map(\.subject), ["b", nil, nil])
+    }
 }

@@ -165,7 +165,7 @@ struct OwnRetentionTests {
         func warns(of kind: String) throws -> Bool {
             let admin = try unwrap(cluster[1].node).admin
             return try cluster.nodes.perform { _ in await admin.health() }.warnings.contains {
-                if case .condition(2, kind, _) = $0 { true } else { false }
+                if case .condition(2, kind, _, _) = $0 { true } else { false }
             }
         }
         try cluster.alterBroker(2, "log.retention.ms", "7")

@@ -133,18 +133,22 @@ struct CutOverAudit {
     }
 
     /// A topic fails only if the source has deleted or compacted what the link lacked, or gone back.
-    func check(failures: [String: String]) -> [HistoryViolation] {
+    func check(failures: [String: TopicFailure]) -> [HistoryViolation] {
         guard lostSource == nil else { return [] }
-        return failures.sorted { $0.key < $1.key }.compactMap { topic, reason in
+        return failures.sorted { $0.key < $1.key }.compactMap { topic, failure in
             let hasExpired = partitions.contains {
                 $0.topicPartition.topic == topic
                     && source.start(of: $0.topicPartition) > $0.promotion.offset
             }
             let isReal =
-                reason.contains("has compacted") || reason.contains("dropped its tombstone")
-                ? plan.isCompacted(topic) : hasExpired && reason.contains("has deleted")
+                switch failure.cause {
+                case .compacted: plan.isCompacted(topic)
+                case .expired: hasExpired
+                case .recreated, .other: false
+                }
             guard !isReal || !plan.mayOutrun else { return nil }
-            return HistoryViolation(.wrongResponse, "\(topic) has failed without cause: \(reason)")
+            let what = "\(topic) has failed without cause: \(failure.reason)"
+            return HistoryViolation(.wrongResponse, what)
         }
     }
 

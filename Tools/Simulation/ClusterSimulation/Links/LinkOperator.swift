@@ -22,7 +22,7 @@ final class LinkOperator: @unchecked Sendable {
     /// The topics whose promotion has been asked for.
     private(set) var released: Set<String> = []
     /// By topic, the first reason that was seen.
-    private(set) var failures: [String: String] = [:]
+    private(set) var failures: [String: TopicFailure] = [:]
     /// The ids of the differences that a cut-over reported, and that waiting would not resolve.
     private(set) var listed: Set<String> = []
     private(set) var accepted: Set<String> = []
@@ -42,9 +42,9 @@ final class LinkOperator: @unchecked Sendable {
         guard let image = site.image, let link = image.links[Self.name] else { return [] }
         let topics = image.topics(of: link)
         for known in topics where failures[known.topic.name] == nil {
-            guard case .failed(let reason) = known.mirror.state else { continue }
-            world.narrate("\(known.topic.name) has failed: \(reason)")
-            failures[known.topic.name] = reason
+            guard case .failed(let failure) = known.mirror.state else { continue }
+            world.narrate("\(known.topic.name) has failed: \(failure.reason)")
+            failures[known.topic.name] = failure
         }
         return topics
     }

@@ -401,8 +401,8 @@ package final class LinkRun: @unchecked Sendable {
         let (world, watcher) = (source.world, MirrorWatcher(plan, on: back, from: target))
         let converged = source.start { await watcher.awaitConvergence(of: names) }
         try wait("the old source has the new one's ends and starts", for: converged, on: back)
-        for (topic, reason) in back.failures.sorted(by: { $0.key < $1.key }) {
-            world.report(.wrongResponse, "\(topic) has failed without cause: \(reason)")
+        for (topic, failure) in back.failures.sorted(by: { $0.key < $1.key }) {
+            world.report(.wrongResponse, "\(topic) has failed without cause: \(failure.reason)")
         }
         guard !hasViolations else { return }
         for topic in audit.topics where !topic.result.isForced {

@@ -12,7 +12,7 @@ enum FileCheck {
         let excusesWAL = world.faults.damagesWAL && node === world.victim
         do {
             return try DirectoryInspection("/data", files: node.disk.copy()).findings
-                .filter { $0.severity == .damage || $0.message == DirectoryInspection.foreignFile }
+                .filter { $0.severity == .damage || $0.isForeignFile }
                 .filter { !excusesWAL || !$0.path.hasPrefix("/data/wal") }
                 .map { "\($0.path) of node \(node.id): \($0.message)" }
         } catch {

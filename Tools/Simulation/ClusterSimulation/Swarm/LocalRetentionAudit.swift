@@ -58,7 +58,7 @@ struct LocalRetentionAudit {
 
     private func isNamed(node: Int32) async -> Bool {
         await site.readHealth()?.warnings.contains {
-            if case .condition(node, "replica_filling", _) = $0 { true } else { false }
+            if case .condition(node, "replica_filling", _, _) = $0 { true } else { false }
         } == true
     }
 }

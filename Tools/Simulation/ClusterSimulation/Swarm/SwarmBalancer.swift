@@ -163,7 +163,7 @@ final class SwarmBalancer: @unchecked Sendable {
                 + (loss == .killed ? [] : ["disk_failed"])
             let health = await site.readHealth()
             let named = ((health?.warnings ?? []) + (health?.issues ?? [])).compactMap {
-                if case .condition(_, let kind, _) = $0 { kind } else { nil }
+                if case .condition(_, let kind, _, _) = $0 { kind } else { nil }
             }
             return expected.first { !named.contains($0) }.map {
                 "the health lacks \($0); the node has \(left.map(\.assignment))"

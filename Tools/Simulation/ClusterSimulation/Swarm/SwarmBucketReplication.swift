@@ -80,7 +80,7 @@ final class SwarmBucketReplication: @unchecked Sendable {
     /// `nil` without a response.
     func healthNamesFallback() async -> Bool? {
         await site.readHealth()?.warnings.contains {
-            if case .condition(_, "bucket_replication", _) = $0 { true } else { false }
+            if case .condition(_, "bucket_replication", _, _) = $0 { true } else { false }
         }
     }
 

@@ -327,7 +327,7 @@ final class SwarmSite: @unchecked Sendable {
             if let loss = found.losses { excuse(loss, of: partition) }
         }
         let namesLostJobs = health.warnings.contains {
-            if case .condition(_, "jobs_lost", _) = $0 { true } else { false }
+            if case .condition(_, "jobs_lost", _, _) = $0 { true } else { false }
         }
         // A disk that stays full ends the queue's hold on retention.
         if namesLostJobs, !world.filledDisks.isEmpty, let end = world.diskFullUntil {

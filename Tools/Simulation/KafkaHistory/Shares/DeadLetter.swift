@@ -33,8 +33,13 @@ struct DeadLetter {
         (self.record, self.partition, self.group) = (record, partition, group)
         source = TopicPartition(topic: topic, partition: index)
         (self.offset, deliveryCount) = (offset, count)
-        isExpired = message.hasPrefix("retention could not keep it")
+        isExpired = Self.saysExpired(message)
         isReduced = field("incomplete") == "size"
+    }
+
+    /// A stored letter has its cause only as the text of its `message` header, as in Kafka.
+    private static func saysExpired(_ message: String) -> Bool {
+        message.hasPrefix("retention could not keep it")
     }
 
     func isCopy(of original: Record) -> Bool {

@@ -17,8 +17,8 @@ struct RecordDifferences {
             let name = known.topic.name
             let found: (state: String, remedy: String)? =
                 switch known.mirror.state {
-                case .failed(let reason):
-                    ("has failed: \(reason)", "resume it, fail it over, or delete it here")
+                case .failed(let failure):
+                    ("has failed: \(failure.reason)", "resume it, fail it over, or delete it here")
                 case _ where known.link.state == .paused: ("is paused", "resume the link")
                 case .paused: ("is paused", "resume it")
                 case .rejoining: ("is still rejoining", "wait until it is mirrored")

@@ -10,7 +10,7 @@ struct TopicFollowing: FollowedState {
     struct Changes: Sendable {
         var new: [(topic: SourceTopic, configs: [SourceConfig])] = []
         var growths: [MetadataCommand.PartitionGrowth] = []
-        var failures: [(topic: MirroredTopic, reason: String)] = []
+        var failures: [(topic: MirroredTopic, failure: TopicFailure)] = []
         var returned: [MirroredTopic] = []
         /// The `waiting` differences that no change here resolves.
         var remaining: [Difference] = []
@@ -71,7 +71,7 @@ struct TopicFollowing: FollowedState {
 
     func apply(_ changes: Changes, in scope: ComparisonScope) async throws -> [Difference] {
         let context = scope.context
-        for (topic, reason) in changes.failures { try await context.fail(topic, because: reason) }
+        for (topic, failure) in changes.failures { try await context.fail(topic, with: failure) }
         try await context.transition(changes.returned) { _ in .mirroring }
         for known in changes.returned {
             CoverageMark.mirrorSourceReturned.hit()

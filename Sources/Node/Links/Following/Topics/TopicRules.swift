@@ -9,7 +9,7 @@ struct TopicRules {
     struct Plan {
         var new: [SourceTopic] = []
         var growths: [MetadataCommand.PartitionGrowth] = []
-        var failures: [(topic: MirroredTopic, reason: String)] = []
+        var failures: [(topic: MirroredTopic, failure: TopicFailure)] = []
         /// Mirrors that failed when another topic took the name, which their source has again.
         var returned: [MirroredTopic] = []
         /// Names that another topic has here.
@@ -50,7 +50,7 @@ struct TopicRules {
             let name = known.topic.name
             guard let theirs = listed[name] else { continue }
             if let reason = Self.divergence(of: known, from: theirs) {
-                plan.failures.append((known, reason))
+                plan.failures.append((known, TopicFailure(.recreated, reason, hasRemedy: false)))
                 continue
             }
             if theirs.partitionCount > known.topic.partitions.count {
@@ -58,10 +58,10 @@ struct TopicRules {
             }
         }
         plan.returned = own.filter { known in
-            guard case .failed(let reason) = known.mirror.state,
+            guard case .failed(let failure) = known.mirror.state,
                 listed[known.topic.name]?.id == known.mirror.sourceTopicID
             else { return false }
-            return FailureReason.isRecreation(reason)
+            return failure.cause == .recreated
         }
         let names = Set(own.map(\.topic.name))
         for topic in source where !names.contains(topic.name) && selects(topic.name) {
@@ -82,7 +82,7 @@ struct TopicRules {
     static func divergence(of ours: MirroredTopic, from theirs: SourceTopic) -> String? {
         let id = ours.mirror.sourceTopicID
         guard id != .zero, theirs.id != .zero, id != theirs.id else { return nil }
-        return "\(FailureReason.recreatedForTopic): its id is \(theirs.id), not \(id)"
+        return "the source's topic was deleted and created again: its id is \(theirs.id), not \(id)"
     }
 
     /// The values to set on a topic that has these overrides, and the source's that are not copied.

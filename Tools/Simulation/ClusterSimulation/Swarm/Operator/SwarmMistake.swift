@@ -205,7 +205,7 @@ final class SwarmMistake: @unchecked Sendable {
         return try await site.obtain("the health", site.readHealth).warnings.contains {
             switch $0 {
             case .endedEarly(let topic, _, _): act.subject == .topic(topic)
-            case .condition(_, let kind, _): kind == "undo_ended_early"
+            case .condition(_, let kind, _, _): kind == "undo_ended_early"
             default: false
             }
         }

@@ -156,8 +156,8 @@ struct TableAudit {
         let since = site.client.loop.clock.wallMilliseconds - 6 * 86_400_000
         guard gaps.contains(where: { $0.time.rawValue > since }) else { return nil }
         let isNamed = await site.readHealth()?.warnings.contains {
-            guard case .condition(_, "table_gap", let message) = $0 else { return false }
-            return message.firstRange(of: "table of \(table.topic) ") != nil
+            guard case .condition(_, "table_gap", _, let topic) = $0 else { return false }
+            return topic == table.topic
         }
         guard isNamed == true else { return "the health names none of \(gaps)" }
         for gap in gaps {
