@@ -30,19 +30,3 @@ package struct RemovedNode: Sendable, Equatable, BinaryCodable {
 
     package static let layout = Layout(Self.init(id:directoryID:), \.id, \.directoryID)
 }
-
-extension MetadataImage {
-    package func checkCanDrain() throws(MetadataError) {
-        guard featureLevel < .level2 else { return }
-        throw .init(
-            .invalidRequest,
-            "draining needs feature level 2; upgrade every node, and unset feature.level.max"
-        )
-    }
-
-    func removal(of broker: Broker) -> [MetadataRecord] {
-        let removed = RemovedNode(id: broker.id, directoryID: broker.registration.directoryID)
-        return [.removeBroker(id: broker.id, epoch: broker.epoch)]
-            + (featureLevel >= .level2 ? [.removedNode(removed)] : [])
-    }
-}

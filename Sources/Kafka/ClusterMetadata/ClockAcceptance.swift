@@ -13,11 +13,3 @@ package enum ClockAcceptance {
         "The time now, in seconds since 1970: setting it accepts a clock that has jumped to that time."
     )
 }
-
-extension MetadataImage {
-    /// The time in the last ``ClockAcceptance``.
-    package var acceptedClockTime: WallTime? {
-        brokerConfigs[ClockAcceptance.key.name].flatMap { Int64($0) }
-            .map { (seconds: Int64) in WallTime(min(max(0, seconds), 1 << 40) * 1_000) }
-    }
-}

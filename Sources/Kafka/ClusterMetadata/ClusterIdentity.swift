@@ -11,17 +11,3 @@ package struct ClusterIdentity: Sendable, Equatable {
         self.isShownToClients = isShownToClients
     }
 }
-
-extension MetadataImage {
-    /// `nil` below feature level 3.
-    package var clusterUUID: KafkaUUID? { identity?.uuid }
-
-    /// Whether no release before 0.6.0 can have served the cluster's data.
-    package var beganAtLevel6: Bool { firstLevel != nil }
-
-    /// The cluster id that clients see, given the cluster's configured name.
-    package func clusterID(named name: String) -> String {
-        guard let identity, identity.isShownToClients else { return name }
-        return "\(identity.uuid)"
-    }
-}

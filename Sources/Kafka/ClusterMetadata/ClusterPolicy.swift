@@ -33,6 +33,11 @@ package struct ClusterPolicy: Equatable, Sendable {
     package func has(_ protection: Protection) -> Bool { protections.contains(protection) }
 
     package var restrictsClients: Bool { has(.acls) || has(.login) }
+
+    /// `members` also counts the nodes of a new cluster that have yet to register.
+    package static func due(members: Int, in image: MetadataImage) -> ClusterPolicy {
+        image.policies.due(among: max(1, members, image.brokers.count))
+    }
 }
 
 /// What the settings of one node say about the cluster's policy.
@@ -107,17 +112,5 @@ package struct PolicyState: Equatable, Sendable {
             .union(nodes.values.flatMap(\.wanted.exemptions.superUsers))
             .filter { user in settle { $0.superUsers.contains(user) } }
         return due
-    }
-}
-
-extension MetadataImage {
-    /// `nil` while the feature level allows no policy, and each node uses its own settings.
-    var retentionDefaults: [RetentionDefault: String]? {
-        featureLevel >= .level3 ? policies.cluster.retention : nil
-    }
-
-    /// `members` also counts the nodes of a new cluster that have yet to register.
-    package func duePolicy(members: Int) -> ClusterPolicy {
-        policies.due(among: max(1, members, brokers.count))
     }
 }

@@ -36,9 +36,11 @@ package struct ClusterRestore: Sendable, Equatable, BinaryCodable {
         .then(\.stage)
         .require({ $0.epoch >= 0 }, else: { .invalidLength(Int64($0.epoch.rawValue)) })
         .then(\.endGroupID)
-}
 
-extension MetadataImage {
-    /// While true, no recovery point may be taken and no object collected.
-    package var isRestoring: Bool { restore.map { $0.stage != .done } ?? false }
+    /// The configurations of brokers and groups, the links and the tables, for a restore.
+    package static func configRecords(in image: MetadataImage) -> [MetadataRecord] {
+        image.entityConfigs.defaultRecords { _ in true } + image.entityConfigs.entityRecords
+            + image.links.records.map { .link($0) }
+            + TopicTables(image).restoredTables.map { .table($0) }
+    }
 }

@@ -55,7 +55,7 @@ package struct ConfigurationLookup {
     ) {
         self.init(topic: topic, dynamicBroker: image.brokerConfigs, staticBroker: staticBroker)
         ownBroker = image.configs(of: .broker(broker))
-        clusterRetention = image.retentionDefaults
+        clusterRetention = TopicConfigurationResolver(image).retentionDefaults
     }
 
     package init(group: [String: String], staticBroker: [String: String]) {

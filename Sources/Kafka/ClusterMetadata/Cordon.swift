@@ -18,31 +18,3 @@ package enum Cordon {
         ConfigurationValueType.elements(of: value ?? "").filter { !$0.isEmpty }
     }
 }
-
-extension MetadataImage {
-    package func isCordoned(_ id: NodeID) -> Bool {
-        !Cordon.directories(in: entityConfigs.brokers[id]?[Cordon.key.name]).isEmpty
-    }
-
-    /// Whether the operator lets the broker get new replicas.
-    package func takesReplicas(_ broker: Broker) -> Bool {
-        !broker.isDraining && !isCordoned(broker.id)
-    }
-
-    /// Throws if one of the brokers must not get a new replica.
-    func checkTakeReplicas(_ brokers: [NodeID]) throws(MetadataError) {
-        if let id = brokers.first(where: { broker($0)?.isDraining == true }) {
-            throw .init(
-                .invalidReplicaAssignment,
-                "broker \(id) is draining and takes no new replica; name another, or undrain it"
-            )
-        }
-        if let id = brokers.first(where: isCordoned) {
-            throw .init(
-                .invalidReplicaAssignment,
-                "broker \(id) is cordoned and takes no new replica; name another, or delete its"
-                    + " \(Cordon.key.name)"
-            )
-        }
-    }
-}

@@ -126,13 +126,3 @@ enum DeadLetterAuthors {
         return stored[ofTopic] != nil && clients.count == stored.count ? clients : nil
     }
 }
-
-extension MetadataImage {
-    /// The clients that set the group's dead-letter topic and that turned copies on afterwards.
-    ///
-    /// `nil` if they are unknown: the topic was set below feature level 4, by a link, or by a
-    /// client whose groups could not be stored.
-    package func deadLetterAuthors(of group: String) -> [ClientIdentity]? {
-        entityConfigs.deadLetterAuthors[group].flatMap(DeadLetterAuthors.clients)
-    }
-}

@@ -58,23 +58,3 @@ package enum DeadLetterKeys {
         }
     }
 }
-
-extension MetadataImage {
-    package var createsDeadLetterTopics: Bool {
-        brokerConfigs[DeadLetterKeys.autoCreate.name] == "true"
-    }
-
-    package var deadLettersRequireRead: Bool {
-        brokerConfigs[DeadLetterKeys.requireReadName] == "true"
-    }
-
-    package func deadLetterTopic(of group: String) -> String? {
-        let key = GroupConfigurationKey.deadLetterTopic.definition.name
-        return entityConfigs.groups[group]?[key].flatMap { $0.isEmpty ? nil : $0 }
-    }
-
-    /// Sorted.
-    package func groups(sendingLettersTo topic: String) -> [String] {
-        configuredGroups.filter { deadLetterTopic(of: $0) == topic }
-    }
-}

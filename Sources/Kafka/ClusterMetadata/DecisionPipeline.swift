@@ -165,8 +165,9 @@ package struct DecisionPipeline: Sendable {
         )
         guard leadership.applied == leadership.decided else { return }
         precondition(
-            committed.counters == decided.counters,
-            "the committed records give \(committed.counters), the decided ones \(decided.counters)"
+            Self.counters(in: committed) == Self.counters(in: decided),
+            "the committed records give \(Self.counters(in: committed)), the decided ones"
+                + " \(Self.counters(in: decided))"
         )
         // The images are equal now, but the decided one shares less memory with published images.
         controller.reset(to: committed)
@@ -176,12 +177,12 @@ package struct DecisionPipeline: Sendable {
         guard let leadership, ticket.term == leadership.term else { return .lost }
         return ticket.position <= leadership.applied ? .committed : .waiting
     }
-}
 
-extension MetadataImage {
     /// The part of an image that is cheap to compare.
-    fileprivate var counters: (partitions: Int, nextGroupID: UInt64, nextProducerID: Int64) {
-        (partitionCount, nextGroupID, nextProducerID)
+    private static func counters(
+        in image: MetadataImage
+    ) -> (partitions: Int, nextGroupID: UInt64, nextProducerID: Int64) {
+        (image.partitionCount, image.nextGroupID, image.nextProducerID)
     }
 }
 

@@ -47,24 +47,3 @@ package enum DynamicSetting: String, CaseIterable, Sendable {
         )
     }
 }
-
-extension MetadataImage {
-    /// The broker's own dynamic value, or else that of all brokers; `nil` leaves the setting in force.
-    package func number(of setting: DynamicSetting, on broker: NodeID) -> Int? {
-        text(of: setting, on: broker).flatMap { Int($0) }
-    }
-
-    /// Like ``number(of:on:)``, for a Boolean setting.
-    package func flag(of setting: DynamicSetting, on broker: NodeID) -> Bool? {
-        text(of: setting, on: broker).flatMap { Bool($0) }
-    }
-
-    /// Like ``number(of:on:)``, for ``DynamicSetting/addressLimits``.
-    package func addressLimits(on broker: NodeID) -> [String: Int]? {
-        text(of: .addressLimits, on: broker).flatMap(ConfigurationValueType.limitsByAddress)
-    }
-
-    private func text(of setting: DynamicSetting, on broker: NodeID) -> String? {
-        entityConfigs.brokers[broker]?[setting.rawValue] ?? brokerConfigs[setting.rawValue]
-    }
-}

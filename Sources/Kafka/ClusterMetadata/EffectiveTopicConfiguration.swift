@@ -47,11 +47,11 @@ package struct EffectiveTopicConfiguration: Sendable, Equatable {
     /// `nil` unless the topic is compacted.
     package var compaction: TopicCompaction?
     package var tiering: TopicTiering
-    /// ``MetadataImage/tieringEnd(of:)``; set only where the topic is known.
+    /// ``TieringEndRules/tieringEnd(of:)``; set only where the topic is known.
     package var tieringEnd: RetentionLimits?
     package var acceptsDeadLetters: Bool
     package var writeCaching: TopicWriteCaching
-    /// Set only by ``MetadataImage/configuration(of:on:staticBroker:)``, which knows the topic.
+    /// Set only by ``TopicConfigurationResolver``, which knows the topic.
     package var replicationPath = ReplicationPath.direct
     package var schemaValidation: SchemaValidation?
     /// Only the schema registry appends.

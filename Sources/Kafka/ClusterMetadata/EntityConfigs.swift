@@ -1,4 +1,5 @@
 import KafkaProtocol
+import Platform
 
 /// A single broker, a group or a client metrics subscription, as the owner of a configuration.
 package enum ConfigEntity: Sendable, Hashable {
@@ -24,7 +25,7 @@ package enum ConfigEntity: Sendable, Hashable {
 }
 
 /// The dynamic configurations of brokers, groups and client metrics subscriptions.
-struct EntityConfigs: Sendable {
+package struct EntityConfigs: Sendable {
     /// The defaults of all brokers.
     private(set) var defaults: [String: String] = [:]
     /// Keys of `defaults` that were set at the initial feature level.
@@ -37,7 +38,7 @@ struct EntityConfigs: Sendable {
     private(set) var groups = PersistentMap<String, [String: String]>()
     /// By group; see ``DeadLetterAuthors``.
     private(set) var deadLetterAuthors = PersistentMap<String, [String: String]>()
-    private(set) var clientMetrics: [String: [String: String]] = [:]
+    package private(set) var clientMetrics: [String: [String: String]] = [:]
 
     mutating func setDefault(_ key: String, to value: String?, at level: FeatureLevel) {
         defaults[key] = value
@@ -85,34 +86,38 @@ struct EntityConfigs: Sendable {
         return brokers.keys.sorted().flatMap { records(.broker($0), brokers[$0]) } + ofGroups
             + clientMetrics.keys.sorted().flatMap { records(.clientMetrics($0), clientMetrics[$0]) }
     }
-}
-
-extension MetadataImage {
-    /// The dynamic defaults of all brokers.
-    package var brokerConfigs: [String: String] { entityConfigs.defaults }
 
     /// The groups that have a configuration, sorted.
-    package var configuredGroups: [String] { entityConfigs.groups.keys.sorted() }
+    package var configuredGroups: [String] { groups.keys.sorted() }
 
-    /// The values of each client metrics subscription, by its name.
-    package var clientMetricsConfigs: [String: [String: String]] { entityConfigs.clientMetrics }
+    package var configuredGroupCount: Int { groups.count }
 
-    /// The values that were set for this entity alone.
-    package func configs(of entity: ConfigEntity) -> [String: String] {
-        switch entity {
-        case .group(let id): return entityConfigs.groups[id] ?? [:]
-        case .clientMetrics(let name): return entityConfigs.clientMetrics[name] ?? [:]
-        case .broker(let id):
-            var own = entityConfigs.brokers[id] ?? [:]
-            for key in defaultsOwnedByOnlyBroker where own[key] == nil {
-                own[key] = brokerConfigs[key]
-            }
-            return own
-        }
+    /// The broker's own dynamic value, or else that of all brokers; `nil` leaves the setting in force.
+    package func number(of setting: DynamicSetting, on broker: NodeID) -> Int? {
+        text(of: setting, on: broker).flatMap { Int($0) }
     }
 
-    /// See ``EntityConfigs/initialLevelKeys``.
-    var defaultsOwnedByOnlyBroker: Set<String> {
-        brokers.count == 1 ? entityConfigs.initialLevelKeys : []
+    /// Like ``number(of:on:)``, for a Boolean setting.
+    package func flag(of setting: DynamicSetting, on broker: NodeID) -> Bool? {
+        text(of: setting, on: broker).flatMap { Bool($0) }
+    }
+
+    /// Like ``number(of:on:)``, for ``DynamicSetting/addressLimits``.
+    package func addressLimits(on broker: NodeID) -> [String: Int]? {
+        text(of: .addressLimits, on: broker).flatMap(ConfigurationValueType.limitsByAddress)
+    }
+
+    private func text(of setting: DynamicSetting, on broker: NodeID) -> String? {
+        brokers[broker]?[setting.rawValue] ?? defaults[setting.rawValue]
+    }
+
+    /// The time in the last ``ClockAcceptance``.
+    package var acceptedClockTime: WallTime? {
+        defaults[ClockAcceptance.key.name].flatMap { Int64($0) }
+            .map { (seconds: Int64) in WallTime(min(max(0, seconds), 1 << 40) * 1_000) }
+    }
+
+    package func isCordoned(_ id: NodeID) -> Bool {
+        !Cordon.directories(in: brokers[id]?[Cordon.key.name]).isEmpty
     }
 }

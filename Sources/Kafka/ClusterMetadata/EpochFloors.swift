@@ -39,8 +39,3 @@ struct EpochFloors: Sendable {
             + named.sorted { $0.key < $1.key }.map { .epochFloor(topic: $0.key, $0.value) }
     }
 }
-
-extension MetadataImage {
-    /// No deleted topic had a higher leader epoch.
-    package var highestEpochFloor: LeaderEpoch { epochFloors.highest }
-}

@@ -106,10 +106,14 @@ package struct StreamsGroupConfiguration: Sendable, Equatable {
     package var acceptableRecoveryLag: Int64
 }
 
-/// `staticBroker` is the node's settings as given: `BrokerSettings.brokerConfigs`.
-extension MetadataImage {
+/// A group's configuration, from its own values and those of the brokers.
+package struct GroupConfigurationResolver {
+    private let image: MetadataImage
+
+    package init(_ image: MetadataImage) { self.image = image }
+
     package func groupConfiguration(_ group: String) -> GroupConfiguration {
-        guard let configs = entityConfigs.groups[group] else { return GroupConfiguration() }
+        guard let configs = image.entityConfigs.groups[group] else { return GroupConfiguration() }
         func value(_ setting: BoundedGroupSetting) -> Int32? {
             configs[setting.groupKey].flatMap { Int32($0) }
         }
@@ -125,7 +129,7 @@ extension MetadataImage {
         staticBroker: [String: String]
     ) -> ShareGroupConfiguration {
         ShareGroupConfiguration(
-            ConfigurationLookup(group: configs(of: .group(group)), staticBroker: staticBroker)
+            ConfigurationLookup(group: image.configs(of: .group(group)), staticBroker: staticBroker)
         )
     }
 
@@ -137,7 +141,7 @@ extension MetadataImage {
         let lookup = ConfigurationLookup(
             group: group,
             on: broker,
-            in: self,
+            in: image,
             staticBroker: staticBroker
         )
         return ShareMembershipConfiguration(
@@ -155,7 +159,7 @@ extension MetadataImage {
         let lookup = ConfigurationLookup(
             group: group,
             on: broker,
-            in: self,
+            in: image,
             staticBroker: staticBroker
         )
         return StreamsGroupConfiguration(
@@ -167,6 +171,14 @@ extension MetadataImage {
             taskOffsetIntervalMs: lookup.number(.taskOffsetInterval),
             acceptableRecoveryLag: lookup.number(.acceptableRecoveryLag)
         )
+    }
+
+    /// How long the offsets of an empty group are kept; `nil` while each node uses
+    /// its own setting.
+    package var offsetsRetention: Milliseconds? {
+        TopicConfigurationResolver(image).clusterValue(of: .offsets).map {
+            Milliseconds(RetentionDefault.offsets.limit($0))
+        }
     }
 }
 

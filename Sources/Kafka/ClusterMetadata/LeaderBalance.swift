@@ -47,8 +47,12 @@ package struct LeaderBalance {
                 let able = partition.replicas.filter {
                     usable.contains($0) && Self.canLead($0, partition)
                 }
-                let eligible = image.preferredLeaders(among: able, ofGroup: partition.groupID)
-                guard leader >= 0, let preferred = image.preferredLeader(of: partition),
+                let eligible = PlacementRules(image).preferredLeaders(
+                    among: able,
+                    ofGroup: partition.groupID
+                )
+                guard leader >= 0,
+                    let preferred = PlacementRules(image).preferredLeader(of: partition),
                     eligible.contains(where: { $0 != leader })
                 else { continue }
                 partitions.append(
@@ -72,7 +76,8 @@ package struct LeaderBalance {
     ) -> Bool {
         let leader = partition.leadership.leader
         return leader < 0
-            || image.preferredLeader(of: partition) == leader && canLead(leader, partition)
+            || PlacementRules(image).preferredLeader(of: partition) == leader
+                && canLead(leader, partition)
     }
 
     /// Whether a replica is in sync, and neither joins nor leaves.

@@ -3,55 +3,58 @@ import KafkaWire
 import Platform
 
 /// Rewrites the metadata so that the survivors of a lost majority can continue.
-extension MetadataImage {
+package enum MajorityRecovery {
     /// More producer ids, broker epochs and Raft groups than the lost records can have allocated.
     private static let counterMargin: Int64 = 1 << 32
 
     /// The number of recoveries, each of which may have lost committed records.
-    var recoveryCount: Int64 { nextBrokerEpoch.rawValue / Self.counterMargin }
-
-    /// Without users, ACLs and quotas, for a file that leaves the data directory.
-    package var withoutSecurity: MetadataImage {
-        var image = self
-        image.security = SecurityState()
-        return image
+    static func count(in image: MetadataImage) -> Int64 {
+        image.registry.nextBrokerEpoch.rawValue / Self.counterMargin
     }
 
     /// Keeps only the survivors, each under its new directory id, and removes every old directory.
     ///
     /// - Parameters:
+    ///   - image: The metadata that the survivors have.
     ///   - survivors: Their new directory ids, by node id.
     ///   - sources: By Raft group, the node whose log counts; it begins as the only voter, and the
     ///     other surviving replicas are added anew. A group without one stays offline.
     ///   - epoch: Above every leader epoch of the old cluster.
-    package mutating func recover(
+    package static func recover(
+        _ image: inout MetadataImage,
         survivors: [NodeID: KafkaUUID],
         sources: [UInt64: NodeID],
         epoch: LeaderEpoch
     ) {
-        replay(.featureLevel(.level2))
-        replay(
+        image.replay(.featureLevel(.level2))
+        image.replay(
             .counters(
-                nextGroupID: nextGroupID &+ UInt64(Self.counterMargin),
-                nextProducerID: nextProducerID &+ Self.counterMargin,
-                nextBrokerEpoch: BrokerEpoch(nextBrokerEpoch.rawValue &+ Self.counterMargin)
+                nextGroupID: image.nextGroupID &+ UInt64(Self.counterMargin),
+                nextProducerID: image.nextProducerID &+ Self.counterMargin,
+                nextBrokerEpoch: BrokerEpoch(
+                    image.registry.nextBrokerEpoch.rawValue &+ Self.counterMargin
+                )
             )
         )
-        for broker in brokers {
+        for broker in image.brokers {
             var registration = broker.registration
             let id = survivors[broker.id] == nil ? broker.id : -1
-            replay(.removedNode(RemovedNode(id: id, directoryID: registration.directoryID)))
+            image.replay(.removedNode(RemovedNode(id: id, directoryID: registration.directoryID)))
             guard let directoryID = survivors[broker.id] else {
-                replay(.removeBroker(id: broker.id, epoch: broker.epoch))
+                image.replay(.removeBroker(id: broker.id, epoch: broker.epoch))
                 continue
             }
             registration.directoryID = directoryID
-            let survivor = Broker(registration: registration, epoch: broker.epoch, isFenced: true)
-            replay(.brokerSnapshot(survivor))
+            let survivor = MetadataImage.Broker(
+                registration: registration,
+                epoch: broker.epoch,
+                isFenced: true
+            )
+            image.replay(.brokerSnapshot(survivor))
         }
-        if featureLevel >= .level3 { recordRecovery() }
-        for group in allGroups {
-            modifyAssignment(ofGroup: group) {
+        if image.featureLevel >= .level3 { recordRecovery(in: &image) }
+        for group in image.topics.allGroups {
+            image.modifyAssignment(ofGroup: group) {
                 $0 = $0.recovered(
                     from: sources[group],
                     survivors: Set(survivors.keys),
@@ -61,14 +64,18 @@ extension MetadataImage {
         }
     }
 
-    private mutating func recordRecovery() {
-        replay(.recovery(.heldPoints(recovery.heldPoints, awaitsAnother: bucketClaim != nil)))
-        for topic in storedTopics {
+    private static func recordRecovery(in image: inout MetadataImage) {
+        image.replay(
+            .recovery(
+                .heldPoints(image.recovery.heldPoints, awaitsAnother: image.bucketClaim != nil)
+            )
+        )
+        for topic in image.storedTopics {
             let factor = UInt16(
                 clamping: topic.partitions.map(\.assignment.target.count).max() ?? 1
             )
-            guard factor > recovery.factors[topic.id] ?? 1 else { continue }
-            replay(.recovery(.replicationFactor(topicID: topic.id, factor)))
+            guard factor > image.recovery.factors[topic.id] ?? 1 else { continue }
+            image.replay(.recovery(.replicationFactor(topicID: topic.id, factor)))
         }
     }
 }

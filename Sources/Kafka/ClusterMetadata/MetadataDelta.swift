@@ -49,23 +49,23 @@ package struct MetadataDelta: Sendable {
     /// For a `new` that was not replayed from `old`.
     package init(from old: MetadataImage, toSnapshot new: MetadataImage) {
         self.init(from: old, to: new)
-        vanishedTopics = Set(removedTopics.map(\.id)).subtracting(new.removedTopics)
+        vanishedTopics = Set(removedTopics.map(\.id)).subtracting(new.topics.removed)
     }
 
     package init(from old: MetadataImage, to new: MetadataImage) {
         // Compared by id, because a topic that is recreated under its old name is a different
         // topic.
-        new.topicNames.forEachDifference(from: old.topicNames) { id, before, after in
+        new.topics.names.forEachDifference(from: old.topics.names) { id, before, after in
             guard before != after else { return }
             if before != nil, let topic = old.topic(id) { deletedTopics.append(topic) }
             if after != nil, let topic = new.topic(id) { createdTopics.append(topic) }
         }
         var topics: [(old: MetadataImage.Topic?, new: MetadataImage.Topic?, name: String)] = []
-        new.topics.forEachDifference(from: old.topics) { topics.append(($1, $2, $0)) }
+        new.topics.byName.forEachDifference(from: old.topics.byName) { topics.append(($1, $2, $0)) }
         topics.sort { $0.name < $1.name }
         for (before, after, _) in topics {
             // A removal comes before a creation under the same name.
-            if let before, new.storedNames[before.id] == nil { remove(before) }
+            if let before, new.topics.storedNames[before.id] == nil { remove(before) }
             guard let after else { continue }
             if let earlier = old.storedTopic(after.id) {
                 compare(earlier, after)
@@ -77,8 +77,10 @@ package struct MetadataDelta: Sendable {
         brokerConfigsChanged =
             old.brokerConfigs != new.brokerConfigs
             || old.entityConfigs.brokers != new.entityConfigs.brokers
-            || old.retentionDefaults != new.retentionDefaults
-            || old.clusterValues != new.clusterValues
+            || TopicConfigurationResolver(old).retentionDefaults
+                != TopicConfigurationResolver(new).retentionDefaults
+            || TopicConfigurationResolver(old).clusterValues
+                != TopicConfigurationResolver(new).clusterValues
             // A node's own default.replication.path takes effect at this level.
             || (old.featureLevel < .level5) != (new.featureLevel < .level5)
         balancerMovesChanged = old.balancer.moves != new.balancer.moves
@@ -87,7 +89,7 @@ package struct MetadataDelta: Sendable {
         // Checks the new topic, because one delta may span the rejoin too.
         for gone in removedTopics {
             let successor = new.topic(gone.name).flatMap { new.links.mirror(of: $0.id) }
-            guard successor?.wasPrimary == true, !new.removedTopics.contains(gone.id) else {
+            guard successor?.wasPrimary == true, !new.topics.removed.contains(gone.id) else {
                 continue
             }
             vanishedTopics.insert(gone.id)

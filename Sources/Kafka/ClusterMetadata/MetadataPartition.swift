@@ -171,3 +171,17 @@ extension MetadataImage {
         package let index: Int32
     }
 }
+
+extension PartitionLeadership {
+    /// Terms only rise, and a term has one leader.
+    func supersedes(_ old: PartitionLeadership) -> Bool {
+        epoch > old.epoch || (epoch == old.epoch && leader == old.leader && inSync != old.inSync)
+    }
+}
+
+extension MetadataImage.Partition {
+    mutating func assign(_ new: ReplicaAssignment) {
+        assignment = new
+        leadership.inSync.removeAll { !new.replicas.contains($0) }
+    }
+}

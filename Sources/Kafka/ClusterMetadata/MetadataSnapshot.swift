@@ -60,7 +60,7 @@ package struct MetadataSnapshotWriter: Sendable {
     package init(_ image: MetadataImage, at position: MetadataSnapshot.Position) {
         self.image = image
         self.position = position
-        names = image.topics.keys.sorted()
+        names = image.topics.byName.keys.sorted()
     }
 
     /// The next piece; `nil` after the last.
@@ -107,7 +107,7 @@ package struct MetadataSnapshotWriter: Sendable {
                             ? .topic(id: topic.id, name: topic.name)
                             : .undo(.topic(id: topic.id, name: topic.name, directory: directory))
                     ]
-                    if topic.epochFloor != image.epochFloors[topic.name] {
+                    if topic.epochFloor != image.topics.epochFloors[topic.name] {
                         pending.append(.epochFloor(topic: topic.name, topic.epochFloor))
                     }
                     for key in topic.configs.keys.sorted() {
@@ -147,12 +147,12 @@ package struct MetadataSnapshotWriter: Sendable {
         }
         if let identity = image.identity { records.append(.clusterIdentity(identity)) }
         // These precede the counters, because replaying each of them increments the broker epoch.
-        records += image.removedNodes.map { .removedNode($0) }
+        records += image.registry.removedNodes.map { .removedNode($0) }
         records.append(
             .counters(
                 nextGroupID: image.nextGroupID,
                 nextProducerID: image.nextProducerID,
-                nextBrokerEpoch: image.nextBrokerEpoch
+                nextBrokerEpoch: image.registry.nextBrokerEpoch
             )
         )
         records += image.brokers.map { .brokerSnapshot($0) }
@@ -163,14 +163,14 @@ package struct MetadataSnapshotWriter: Sendable {
         }
         records += configs.defaultRecords { !earlyKeys.contains($0) }
         records += configs.entityRecords
-        records += image.epochFloors.records
-        records += image.securityRecords.map { .security($0) }
+        records += image.topics.epochFloors.records
+        records += image.security.records.map { .security($0) }
         records += image.delegationTokens.all().map { .delegationToken(.token($0)) }
         records += image.policies.records.map { .policy($0) }
         records += image.links.records.map { .link($0) }
         records += image.undo.records.map { .undo($0) }
         if image.featureLevel >= .level5 {
-            let remains = image.removedTopics.compactMap { image.undo.remains[$0] }
+            let remains = image.topics.removed.compactMap { image.undo.remains[$0] }
             records += remains.map { .undo(.remains($0)) }
             records += image.undo.endedEarly.map { .undo(.endedEarly($0.act, $0.ending)) }
         }
@@ -192,8 +192,8 @@ package struct MetadataSnapshotWriter: Sendable {
         records += image.balancer.records.map { .balancer($0) }
         records += image.tables.records.map { .table($0) }
         // The record also says that producers may know a name from an earlier topic, as after an act.
-        if !image.removedTopics.isEmpty || image.undo.nextID > 1 {
-            records.append(.removedTopics(image.removedTopics))
+        if !image.topics.removed.isEmpty || image.undo.nextID > 1 {
+            records.append(.removedTopics(image.topics.removed))
         }
         return records
     }

@@ -24,19 +24,3 @@ package enum PreferredRack {
 extension MetadataImage.Topic {
     package var preferredRack: String? { PreferredRack.named(in: configs) }
 }
-
-extension MetadataImage {
-    /// Those of the nodes that are in the preferred rack of the group's topic, or else all, in order.
-    package func preferredLeaders(among nodes: [NodeID], ofGroup groupID: UInt64) -> [NodeID] {
-        guard let key = groups[groupID], let rack = storedTopic(key.topic)?.preferredRack else {
-            return nodes
-        }
-        let near = nodes.filter { broker($0)?.rack == rack }
-        return near.isEmpty ? nodes : near
-    }
-
-    /// The first replica in the topic's preferred rack, or else the first replica.
-    package func preferredLeader(of partition: Partition) -> NodeID? {
-        preferredLeaders(among: partition.assignment.target, ofGroup: partition.groupID).first
-    }
-}

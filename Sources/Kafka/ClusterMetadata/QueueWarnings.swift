@@ -28,45 +28,6 @@ package struct QueueWarning: Sendable, Hashable {
     }
 }
 
-extension MetadataImage {
-    /// The ways in which a share group that reads `topics` can lose jobs.
-    ///
-    /// `configs` replaces the group's stored values. A group without topics is checked against a
-    /// topic with the cluster's defaults.
-    package func queueWarnings(
-        of group: String,
-        configs: [String: String]? = nil,
-        topics: [String],
-        staticBroker: [String: String]
-    ) -> [QueueWarning] {
-        var image = self
-        if let configs {
-            for key in GroupConfigurationKey.all.map(\.definition.name) {
-                image.entityConfigs.set(key, to: configs[key], of: .group(group))
-            }
-        }
-        let rules = QueueRules(of: group, in: image, staticBroker: staticBroker)
-        var found = image.deadLetterTopicWarnings(of: group, staticBroker: staticBroker)
-        let sources: [Topic?] = topics.isEmpty ? [nil] : topics.compactMap { topic($0) }
-        for source in sources {
-            found += rules.of(source).map {
-                QueueWarning(.configuration, of: group, in: source?.name, $0)
-            }
-        }
-        return found
-    }
-
-    /// Those of ``queueWarnings(of:configs:topics:staticBroker:)`` that are about the dead-letter topic.
-    package func deadLetterTopicWarnings(
-        of group: String,
-        staticBroker: [String: String]
-    ) -> [QueueWarning] {
-        QueueRules(of: group, in: self, staticBroker: staticBroker).ofDeadLetterTopic.map {
-            QueueWarning(.configuration, of: group, in: nil, $0)
-        }
-    }
-}
-
 extension PrivateTag {
     /// Empty in a DescribeConfigs request.
     ///
@@ -85,7 +46,10 @@ private struct QueueRules {
     private let staticBroker: [String: String]
 
     init(of group: String, in image: MetadataImage, staticBroker: [String: String]) {
-        queue = image.shareGroupConfiguration(group, staticBroker: staticBroker)
+        queue = GroupConfigurationResolver(image).shareGroupConfiguration(
+            group,
+            staticBroker: staticBroker
+        )
         copies = DeadLetterCopies(image.configs(of: .group(group)))
         self.image = image
         self.staticBroker = staticBroker
@@ -96,7 +60,7 @@ private struct QueueRules {
         let enable = "\(TopicConfigurationKey.acceptsDeadLetters)=true"
         let subject = "has the dead-letter topic \(name), which"
         guard let topic = image.topic(name) else {
-            return image.createsDeadLetterTopics
+            return DeadLetterSettings(image).createsTopics
                 ? [] : ["\(subject) does not exist, so its letters wait; create it with \(enable)"]
         }
         let target = configuration(of: topic)
@@ -163,7 +127,10 @@ private struct QueueRules {
     }
 
     private func configuration(of topic: MetadataImage.Topic?) -> EffectiveTopicConfiguration {
-        image.clusterLookup(topic?.configs ?? [:], staticBroker: staticBroker).effective
+        TopicConfigurationResolver(image).clusterLookup(
+            topic?.configs ?? [:],
+            staticBroker: staticBroker
+        ).effective
     }
 
     /// The maximum age of an unsettled job, and another setting that raises it; `nil` if unlimited.
@@ -183,5 +150,50 @@ private struct QueueRules {
             backoff = min(2 * backoff, queue.retryBackoffMaxMs)
         }
         return total
+    }
+}
+
+/// Finds the ``QueueWarning``s that follow from the cluster's metadata.
+package struct QueueAudit {
+    private let image: MetadataImage
+
+    package init(_ image: MetadataImage) { self.image = image }
+
+    /// The ways in which a share group that reads `topics` can lose jobs.
+    ///
+    /// `configs` replaces the group's stored values. A group without topics is checked against a
+    /// topic with the cluster's defaults.
+    package func queueWarnings(
+        of group: String,
+        configs: [String: String]? = nil,
+        topics: [String],
+        staticBroker: [String: String]
+    ) -> [QueueWarning] {
+        var image = image
+        if let configs {
+            for key in GroupConfigurationKey.all.map(\.definition.name) {
+                image.entityConfigs.set(key, to: configs[key], of: .group(group))
+            }
+        }
+        let rules = QueueRules(of: group, in: image, staticBroker: staticBroker)
+        var found = QueueAudit(image).deadLetterTopicWarnings(of: group, staticBroker: staticBroker)
+        let sources: [MetadataImage.Topic?] =
+            topics.isEmpty ? [nil] : topics.compactMap { image.topic($0) }
+        for source in sources {
+            found += rules.of(source).map {
+                QueueWarning(.configuration, of: group, in: source?.name, $0)
+            }
+        }
+        return found
+    }
+
+    /// Those of ``queueWarnings(of:configs:topics:staticBroker:)`` that are about the dead-letter topic.
+    package func deadLetterTopicWarnings(
+        of group: String,
+        staticBroker: [String: String]
+    ) -> [QueueWarning] {
+        QueueRules(of: group, in: image, staticBroker: staticBroker).ofDeadLetterTopic.map {
+            QueueWarning(.configuration, of: group, in: nil, $0)
+        }
     }
 }

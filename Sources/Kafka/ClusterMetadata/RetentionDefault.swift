@@ -94,11 +94,3 @@ package enum RetentionDefault: UInt8, CaseIterable, Sendable {
         return reached.first { value in reached.allSatisfy { keepsAll(with: value, as: $0) } }
     }
 }
-
-extension MetadataImage {
-    /// How long the offsets of an empty group are kept; `nil` while each node uses
-    /// its own setting.
-    package var offsetsRetention: Milliseconds? {
-        clusterValue(of: .offsets).map { Milliseconds(RetentionDefault.offsets.limit($0)) }
-    }
-}

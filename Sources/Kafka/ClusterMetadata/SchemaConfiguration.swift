@@ -15,35 +15,35 @@ package enum SchemasTopic {
     package static let refusal =
         "'\(name)' belongs to the schema registry; use its API, or unset schema.registry.addr on"
         + " every node and then remove \(key) from the topic"
+
+    /// Names the last event of each kind that may have lost the end of `_schemas`.
+    ///
+    /// The names are copied along with the log, so they must differ from those of any other
+    /// cluster.
+    package static func losses(in image: MetadataImage) -> [String] {
+        guard let topic = image.topic(SchemasTopic.name) else { return [] }
+        // If the topic never was a mirror, the source may have created its own just before it was
+        // lost.
+        let mirrors =
+            image.links.mirrors[topic.id] == nil ? Array(image.links.mirrors.keys) : [topic.id]
+        let failovers = mirrors.compactMap { id -> WallTime? in
+            guard case .promoted(let result) = image.links.mirrors[id]?.state else { return nil }
+            return result.isForced ? result.time : nil
+        }
+        let recoveries = MajorityRecovery.count(in: image)
+        let events: [(kind: String, number: Int64?)] = [
+            ("recovery", recoveries > 0 ? recoveries : nil),
+            ("election", image.recovery.schemasElection.map { Int64($0.rawValue) }),
+            ("failover", failovers.max()?.rawValue),
+        ]
+        return events.compactMap { kind, number in number.map { "\(kind)-\($0)-\(topic.id)" } }
+    }
 }
 
 extension MetadataImage.Topic {
     /// Whether only the schema registry may write to it.
     package var holdsSchemas: Bool {
         name == SchemasTopic.name && configs[SchemasTopic.key] == "true"
-    }
-}
-
-extension MetadataImage {
-    /// Names the last event of each kind that may have lost the end of `_schemas`.
-    ///
-    /// The names are copied along with the log, so they must differ from those of any other
-    /// cluster.
-    package var schemaLosses: [String] {
-        guard let topic = topic(SchemasTopic.name) else { return [] }
-        // If the topic never was a mirror, the source may have created its own just before it was
-        // lost.
-        let mirrors = links.mirrors[topic.id] == nil ? Array(links.mirrors.keys) : [topic.id]
-        let failovers = mirrors.compactMap { id -> WallTime? in
-            guard case .promoted(let result) = links.mirrors[id]?.state else { return nil }
-            return result.isForced ? result.time : nil
-        }
-        let events: [(kind: String, number: Int64?)] = [
-            ("recovery", recoveryCount > 0 ? recoveryCount : nil),
-            ("election", recovery.schemasElection.map { Int64($0.rawValue) }),
-            ("failover", failovers.max()?.rawValue),
-        ]
-        return events.compactMap { kind, number in number.map { "\(kind)-\($0)-\(topic.id)" } }
     }
 }
 

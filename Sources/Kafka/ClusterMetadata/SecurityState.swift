@@ -2,17 +2,17 @@ import Bytes
 import Security
 
 /// The users, ACLs and quotas of an image, their size as records, and the delegation tokens.
-struct SecurityState: Sendable {
+package struct SecurityState: Sendable {
     private(set) var users = UserTable()
     private(set) var acls = AclSet()
     private(set) var quotas = QuotaTable()
     private(set) var delegationTokens = DelegationTokenTable()
     /// The number of ``records``.
-    private(set) var recordCount = 0
-    private(set) var byteCount = 0
+    package private(set) var recordCount = 0
+    package private(set) var byteCount = 0
 
     /// The records for a snapshot; the same state gives the same records on every node.
-    var records: [SecurityRecord] { users.records + rules }
+    package var records: [SecurityRecord] { users.records + rules }
 
     /// The ACLs and quotas, which hold no secret.
     var rules: [SecurityRecord] {
@@ -66,29 +66,7 @@ struct SecurityState: Sendable {
         recordCount += change
         byteCount += change * record.byteCount
     }
-}
-
-extension MetadataImage {
-    package var users: UserTable { security.users }
-    package var acls: AclSet { security.acls }
-    package var quotas: QuotaTable { security.quotas }
-    package var delegationTokens: DelegationTokenTable { security.delegationTokens }
 
     /// Whether clients can log in by this metadata.
     package var hasCredentials: Bool { !users.isEmpty || delegationTokens.count > 0 }
-
-    /// The records that users, ACLs and quotas take in a snapshot.
-    package var securityRecordCount: Int { security.recordCount }
-
-    /// The records of users, ACLs and quotas.
-    package var securityRecords: [SecurityRecord] { security.records }
-
-    /// The same image for a place that must hold no credential, of a user or of a token.
-    package var withoutUsers: MetadataImage {
-        guard !users.records.isEmpty || delegationTokens.count > 0 else { return self }
-        var image = self
-        image.security = SecurityState()
-        for record in security.rules { image.security.replay(record) }
-        return image
-    }
 }

@@ -26,6 +26,15 @@ package struct SurvivorElection: Sendable, Equatable {
     package var stale: [NodeID]
 
     package var isPending: Bool { stage != .concluded }
+
+    package static func checkCanElectSurvivors(in image: MetadataImage) throws(MetadataError) {
+        guard image.featureLevel < .level3 else { return }
+        throw .init(
+            .invalidRequest,
+            "a partition without a majority needs feature level 3 to recover; upgrade every node, and"
+                + " unset feature.level.max"
+        )
+    }
 }
 
 /// A step of a ``SurvivorElection``.
@@ -34,24 +43,6 @@ package enum SurvivorCommand: Sendable, Equatable {
     case elect(groupID: UInt64, node: NodeID, epoch: LeaderEpoch, revision: Int32, isUnclean: Bool)
     /// A stale node has discarded its copy; `epoch` is the election's.
     case discarded(groupID: UInt64, node: NodeID, epoch: LeaderEpoch)
-}
-
-extension MetadataImage {
-    package func checkCanElectSurvivors() throws(MetadataError) {
-        guard featureLevel < .level3 else { return }
-        throw .init(
-            .invalidRequest,
-            "a partition without a majority needs feature level 3 to recover; upgrade every node, and"
-                + " unset feature.level.max"
-        )
-    }
-
-    /// The replicas whose data directory was declared lost, and that may still be members.
-    package func lostReplicas(of assignment: ReplicaAssignment) -> [NodeID] {
-        assignment.replicas.filter {
-            assignment.renewing.contains($0) || broker($0)?.mayBeReplaced == true
-        }
-    }
 }
 
 extension SurvivorElection: BinaryCodable {

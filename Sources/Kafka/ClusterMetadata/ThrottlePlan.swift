@@ -30,14 +30,14 @@ package struct ThrottlePlan: Sendable, Equatable {
     ///   - broker: The broker that follows the plan.
     ///   - image: The current metadata.
     package init(moving groups: some Sequence<UInt64>, on broker: NodeID, in image: MetadataImage) {
-        let leaderRates = image.rates(BrokerConfigurationKeys.leaderRate)
-        let wholeRates = image.rates(BrokerConfigurationKeys.followerRate)
+        let leaderRates = Self.rates(BrokerConfigurationKeys.leaderRate, in: image)
+        let wholeRates = Self.rates(BrokerConfigurationKeys.followerRate, in: image)
         guard !leaderRates.isEmpty || !wholeRates.isEmpty else { return }
         leaderRate = leaderRates[broker]
         var lists: [String: (leaders: ReplicaList, followers: ReplicaList)] = [:]
         var senders: [NodeID: Set<NodeID>] = [:]
-        for group in groups where !image.movesWithinBudget(group) {
-            guard let id = image.groups[group], let topic = image.storedTopic(id.topic),
+        for group in groups where !Self.movesWithinBudget(group, in: image) {
+            guard let id = image.topics.groups[group], let topic = image.storedTopic(id.topic),
                 let partition = image.partition(id)
             else { continue }
             let listed =
@@ -81,8 +81,8 @@ package struct ThrottlePlan: Sendable, Equatable {
     ) {
         var senders: [NodeID: Set<NodeID>] = [:]
         var produced: [NodeID: Int64] = [:]
-        for group in groups where image.movesWithinBudget(group) {
-            guard let id = image.groups[group], InternalTopic(rawValue: id.topic) == nil,
+        for group in groups where Self.movesWithinBudget(group, in: image) {
+            guard let id = image.topics.groups[group], InternalTopic(rawValue: id.topic) == nil,
                 let partition = image.partition(id)
             else { continue }
             let (leader, followers) = (partition.leadership.leader, partition.assignment.incoming)
@@ -106,6 +106,24 @@ package struct ThrottlePlan: Sendable, Equatable {
         guard let limits = partitions[group] else { return false }
         return limits.isLeaderThrottled && leaderRate == 0
             || limits.followers.contains { followerRates[$0] == 0 }
+    }
+
+    /// The balancer's moves, and those of kept topics, whose throttle no operator could change.
+    private static func movesWithinBudget(_ group: UInt64, in image: MetadataImage) -> Bool {
+        image.balancer.moves[group] != nil
+            || image.topics.isKept(group: group)
+                && image.partition(ofGroup: group)?.assignment.isReassigning == true
+    }
+
+    /// The rates of the brokers that have one.
+    private static func rates(_ key: ConfigurationKey, in image: MetadataImage) -> [NodeID: Int64] {
+        var rates: [NodeID: Int64] = [:]
+        for broker in image.brokers {
+            let text =
+                image.entityConfigs.brokers[broker.id]?[key.name] ?? image.brokerConfigs[key.name]
+            if let rate = text.flatMap({ Int64($0) }), rate < .max { rates[broker.id] = rate }
+        }
+        return rates
     }
 }
 
@@ -140,22 +158,4 @@ private enum ReplicaList {
 extension ReplicaAssignment {
     /// The replicas that start, or start again, without data.
     package var incoming: [NodeID] { adding + renewing + rejoining }
-}
-
-extension MetadataImage {
-    /// The balancer's moves, and those of kept topics, whose throttle no operator could change.
-    fileprivate func movesWithinBudget(_ group: UInt64) -> Bool {
-        balancer.moves[group] != nil
-            || isKept(group: group) && partition(ofGroup: group)?.assignment.isReassigning == true
-    }
-
-    /// The rates of the brokers that have one.
-    fileprivate func rates(_ key: ConfigurationKey) -> [NodeID: Int64] {
-        var rates: [NodeID: Int64] = [:]
-        for broker in brokers {
-            let text = entityConfigs.brokers[broker.id]?[key.name] ?? brokerConfigs[key.name]
-            if let rate = text.flatMap({ Int64($0) }), rate < .max { rates[broker.id] = rate }
-        }
-        return rates
-    }
 }

@@ -1,5 +1,6 @@
 import Bytes
 import KafkaProtocol
+import KafkaWire
 import Platform
 
 /// How much of a partition is kept; -1 means no limit.
@@ -36,12 +37,17 @@ package struct RetentionLimits: Sendable, Equatable, BinaryCodable {
     package static let layout = Layout(Self.init(bytes:milliseconds:), \.bytes, \.milliseconds)
 }
 
-extension MetadataImage {
+/// What the end of a topic's tiering keeps, and when it is refused.
+package struct TieringEndRules {
+    private let image: MetadataImage
+
+    package init(_ image: MetadataImage) { self.image = image }
+
     /// What the end of a topic's tiering keeps of its remote log; `nil` unless the topic asks for it.
     ///
     /// That is the local retention by the cluster's settings, so it is the same on every node. A
     /// local limit of -2 is none: `retention.*` applies by itself, and has acts of its own.
-    package func tieringEnd(of topic: Topic) -> RetentionLimits? {
+    package func tieringEnd(of topic: MetadataImage.Topic) -> RetentionLimits? {
         tieringEnd(by: topic.configs, staticBroker: [:])
     }
 
@@ -50,7 +56,10 @@ extension MetadataImage {
         staticBroker: [String: String]
     ) -> RetentionLimits? {
         guard TopicTiering.deletesRemote(configs) else { return nil }
-        let lookup = clusterLookup(configs, staticBroker: staticBroker)
+        let lookup = TopicConfigurationResolver(image).clusterLookup(
+            configs,
+            staticBroker: staticBroker
+        )
         let configuration = lookup.effective
         guard configuration.tiering.mode == .deletingRemote else { return nil }
         // Neither kind of topic has a local retention.
@@ -67,11 +76,11 @@ extension MetadataImage {
     /// Throws if new values would end a topic's tiering below feature level 6, and that could break
     /// an earlier act, or delete more once the level rises and the nodes' settings begin to count.
     func checkTieringEnd(
-        of topic: Topic,
+        of topic: MetadataImage.Topic,
         by configs: [String: String],
         staticBroker: [String: String]
     ) throws(MetadataError) {
-        guard featureLevel < .level6, TopicTiering.deletesRemote(configs) else { return }
+        guard image.featureLevel < .level6, TopicTiering.deletesRemote(configs) else { return }
         func dependsOnNode(_ configs: [String: String]) -> Bool {
             tieringEnd(by: configs, staticBroker: staticBroker)
                 != tieringEnd(by: configs, staticBroker: [:])
@@ -87,7 +96,7 @@ extension MetadataImage {
             )
         }
         guard !TopicTiering.deletesRemote(topic.configs),
-            let act = undo.acts(of: topic.id).last(where: { !$0.isPurging })
+            let act = image.undo.acts(of: topic.id).last(where: { !$0.isPurging })
         else { return }
         throw .init(
             .invalidConfig,
@@ -95,5 +104,20 @@ extension MetadataImage {
                 + " act \(act.id) keeps for an undo. Upgrade every node, wait until the topic's acts"
                 + " are final, or undo or purge them; see chronik undo list"
         )
+    }
+
+    /// Whether the topic uploads, or its configuration shows that it once did.
+    package func mayHaveObjects(_ topicID: KafkaUUID, staticBroker: [String: String]) -> Bool {
+        guard let configs = image.storedTopic(topicID)?.configs else { return false }
+        return TopicTiering.deletesRemote(configs)
+            || image.brokers.contains {
+                ConfigurationLookup(
+                    topic: configs,
+                    on: $0.id,
+                    in: image,
+                    staticBroker: staticBroker
+                )
+                .value(of: TopicTiering.enableKey) == "true"
+            }
     }
 }

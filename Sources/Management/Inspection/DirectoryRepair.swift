@@ -112,10 +112,11 @@ package final class DirectoryRepair {
         if partition.id == DirectoryLayout.metadataPartition {
             var image = inspection.metadata.image
             image.replay(.featureLevel(inspection.properties?.featureLevel ?? .initial))
-            let snapshot = image.snapshotBatch(
+            let snapshot = MetadataContents.snapshotBatch(
                 at: partition.endOffset,
                 epoch: max(rebuild.latestEpoch, epoch),
-                now: now
+                now: now,
+                in: image
             )
             try rebuild.append(snapshot)
             rebuild.moveStart(to: snapshot.baseOffset)

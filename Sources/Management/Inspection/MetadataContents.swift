@@ -63,7 +63,9 @@ struct MetadataContents {
             .counters(
                 nextGroupID: firstAdoptedGroup,
                 nextProducerID: image.nextProducerID &+ Self.counterMargin,
-                nextBrokerEpoch: BrokerEpoch(image.nextBrokerEpoch.rawValue &+ Self.counterMargin)
+                nextBrokerEpoch: BrokerEpoch(
+                    image.registry.nextBrokerEpoch.rawValue &+ Self.counterMargin
+                )
             )
         )
         var byTopic: [String: [(index: Int32, topicID: KafkaUUID?)]] = [:]
@@ -72,7 +74,7 @@ struct MetadataContents {
             guard id.topic != DirectoryLayout.metadataPartition.topic,
                 id.partition < Self.maxAdoptedPartitions,
                 (try? TopicName.check(Self.firstName(of: id.topic))) != nil,
-                !image.removedTopics.contains(where: { $0 == topicID })
+                !image.topics.removed.contains(where: { $0 == topicID })
             else { continue }
             byTopic[id.topic, default: []].append((id.partition, topicID))
         }
@@ -111,7 +113,7 @@ struct MetadataContents {
         ids: [KafkaUUID],
         _ generator: inout SeededGenerator
     ) -> KafkaUUID {
-        let known = image.storedTopic(inDirectory: directory)?.id
+        let known = image.topics.storedTopic(inDirectory: directory)?.id
         let new = ids.first { id in
             let isKnown = known.map { PartitionInspection.isSameTopic(id, as: $0) } ?? false
             return !isKnown && image.storedTopic(id) == nil
@@ -136,17 +138,20 @@ struct MetadataContents {
         }
         return id
     }
-}
 
-extension MetadataImage {
     /// A snapshot batch that replaces the whole log before it.
-    func snapshotBatch(at offset: Offset, epoch: LeaderEpoch, now: WallTime) -> RecordBatch {
+    static func snapshotBatch(
+        at offset: Offset,
+        epoch: LeaderEpoch,
+        now: WallTime,
+        in image: MetadataImage
+    ) -> RecordBatch {
         let position = MetadataSnapshot.Position(
             offset: UInt64(offset.rawValue),
             term: UInt64(max(0, epoch.rawValue))
         )
         var builder = RecordBatchBuilder(baseTimestamp: now.rawValue)
-        for record in MetadataRecord.snapshot(of: self, at: position) {
+        for record in MetadataRecord.snapshot(of: image, at: position) {
             builder.append(key: nil, value: record.encoded())
         }
         let batch = builder.finish()

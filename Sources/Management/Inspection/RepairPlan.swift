@@ -144,7 +144,7 @@ package struct RepairPlan {
             "changes to topics may be lost: a deleted topic may return, and a changed configuration"
                 + " may be the earlier one. Check each topic's retention after the start"
         )
-        let named = Set(metadata.image.allGroups + [DirectoryLayout.metadataGroup])
+        let named = Set(metadata.image.topics.allGroups + [DirectoryLayout.metadataGroup])
         for (group, log) in inspection.wal.groups.sorted(by: { $0.key < $1.key })
         where !named.contains(group) {
             let offsets = log.entries.filter { $0.index > log.base }.compactMap(\.offsets)

@@ -20,7 +20,7 @@ struct Balancer: Sendable {
         init?(_ reason: BalancerMove.Reason?, of planner: MovePlanner, in round: BalancerRound) {
             let healed = Set(round.healing.moves.map(\.partition))
             moves = planner.moves.filter { !healed.contains($0.partition) }
-            (self.reason, brokerEpoch) = (reason, round.survey.image.nextBrokerEpoch)
+            (self.reason, brokerEpoch) = (reason, round.survey.image.registry.nextBrokerEpoch)
             if moves.isEmpty { return nil }
         }
     }
@@ -72,7 +72,9 @@ struct Balancer: Sendable {
                 survey.reports[$0]?.disk?.isAbove(percent: Self.abortPercent) == true
             }
             let rate = Int64(survey.traffic[group].produced)
-            if isPointless || isTooFull || assignment.adding.contains(where: image.isCordoned) {
+            if isPointless || isTooFull
+                || assignment.adding.contains(where: image.entityConfigs.isCordoned)
+            {
                 batch.cancel(move, of: group)
             } else if rate > move.produceRate + round.settings.bytesPerSecond / 64 {
                 batch.raiseRate(of: group, move, to: rate)
@@ -180,7 +182,7 @@ struct Balancer: Sendable {
             else { return false }
             usage.add(group: partition.groupID, to: move.added)
         }
-        return plan.brokerEpoch == survey.image.nextBrokerEpoch
+        return plan.brokerEpoch == survey.image.registry.nextBrokerEpoch
             && !plan.moves.flatMap(\.added).contains {
                 usage.disks[$0]?.isAbove(percent: DiskCapacity.highPercent) == true
             }

@@ -45,7 +45,7 @@ struct BalancerActivity: Sendable, Equatable {
     /// The activity of a balancer that has no move to make.
     static func resting(_ round: BalancerRound) -> Self {
         let survey = round.survey
-        let holders = round.lost.filter { survey.image.loads[$0]?.replicas ?? 0 > 0 }
+        let holders = round.lost.filter { survey.image.topics.loads[$0]?.replicas ?? 0 > 0 }
         guard holders.isEmpty else {
             let other =
                 round.lostRacks.isEmpty ? "their moves have not ended" : "their whole rack is down"
@@ -121,7 +121,7 @@ struct BalancerActivity: Sendable, Equatable {
         let (image, brokers) = (survey.image, survey.image.brokers)
         let causes: [([NodeID], String)] = [
             (brokers.filter(\.isDraining).map(\.id), "draining"),
-            (brokers.map(\.id).filter(image.isCordoned), Cordon.key.name),
+            (brokers.map(\.id).filter(image.entityConfigs.isCordoned), Cordon.key.name),
             (survey.emptied, "emptied by a reassignment; `chronik cluster rebalance` ends that"),
         ]
         let parts = causes.filter { !$0.0.isEmpty }.map { "\(named($0.0)) (\($0.1))" }

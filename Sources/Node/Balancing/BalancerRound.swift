@@ -69,7 +69,7 @@ struct BalancerRound: Sendable {
     var adoptions: [PartitionMove] {
         let planned = Set(healing.moves.map(\.partition))
         return throttledHeals.compactMap { move in
-            guard let key = survey.image.groups[move.partition.groupID] else { return nil }
+            guard let key = survey.image.topics.groups[move.partition.groupID] else { return nil }
             let (id, target) = (
                 TopicPartition(topic: key.topic, partition: key.index),
                 move.partition.assignment.target

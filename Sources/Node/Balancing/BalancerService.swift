@@ -168,7 +168,9 @@ package final class BalancerService: NodeCallHandler, BalancerBackend {
                 $0.id.topic == name && partitions.contains($0.id.partition)
             }.map { planned in
                 // The first replica is the last to be dropped.
-                let leader = survey.partition(planned.id).flatMap(survey.image.preferredLeader)
+                let leader = survey.partition(planned.id).flatMap(
+                    PlacementRules(survey.image).preferredLeader
+                )
                 let replicas = planned.replicas.sorted { $0 == leader && $1 != leader }
                 let kept = placement.reduce(replicas, to: count, bytes: planned.bytes)
                 return (planned.id, placement.extend(kept, to: count, bytes: planned.bytes))

@@ -19,7 +19,7 @@ package struct BalancerStatus: Sendable {
         var startedAt: WallTime?
 
         init?(_ move: BalancerMove, of group: UInt64, in survey: ClusterSurvey) {
-            guard let key = survey.image.groups[group] else { return nil }
+            guard let key = survey.image.topics.groups[group] else { return nil }
             let original = survey.image.partition(key)?.assignment.original ?? []
             let move =
                 move.isAdopted
@@ -30,7 +30,7 @@ package struct BalancerStatus: Sendable {
                     produceRate: move.produceRate
                 ) : move
             let kept = survey.image.storedTopic(key.topic).flatMap { $0.isKept ? $0 : nil }
-            topic = kept.flatMap(survey.image.act(keeping:))?.topic ?? key.topic
+            topic = kept.flatMap(survey.image.undo.act(keeping:))?.topic ?? key.topic
             (isKept, partition, self.move) = (kept != nil, key.index, move)
             let copies = Int64(move.to.count { !move.from.contains($0) })
             bytes = survey.usage.sizes[group].map { $0 * copies }
@@ -87,7 +87,7 @@ package struct BalancerStatus: Sendable {
                 "id": .integer(broker.id.rawValue), "rack": .optional(broker.rack),
                 "state": .string(survey.usage.state(of: broker).rawValue),
                 "excluded": .optional(exclusion(of: broker.id, in: survey)),
-                "replicas": .integer(survey.image.loads[broker.id]?.replicas ?? 0),
+                "replicas": .integer(survey.image.topics.loads[broker.id]?.replicas ?? 0),
                 "bytes": .optional(bytes), "bytes_per_second": .optional(traffic),
                 "disk_used_bytes": .optional(report?.disk?.used),
                 "disk_total_bytes": .optional(report?.disk?.total),
@@ -101,7 +101,7 @@ package struct BalancerStatus: Sendable {
     /// Why the node gets no replicas, if its state does not say so.
     private static func exclusion(of node: NodeID, in survey: ClusterSurvey) -> String? {
         if survey.usage.failedDisks.contains(node) { return "disk_failed" }
-        return survey.image.isCordoned(node)
+        return survey.image.entityConfigs.isCordoned(node)
             ? "cordoned" : survey.emptied.contains(node) ? "emptied" : nil
     }
 

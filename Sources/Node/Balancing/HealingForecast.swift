@@ -29,7 +29,7 @@ struct HealingForecast: Sendable {
                     + " replaced; start the nodes, or remove them with `chronik cluster decommission`"
             )
         }
-        let holders = round.healed.filter { survey.image.loads[$0]?.replicas ?? 0 > 0 }
+        let holders = round.healed.filter { survey.image.topics.loads[$0]?.replicas ?? 0 > 0 }
         for node in round.healed where !holders.contains(node) {
             warn(
                 kind: "node_replaced",

@@ -90,7 +90,7 @@ struct MoveBatch: Sendable {
             let (group, move) = (step.group, step.move)
             guard let old = draft.image.partition(ofGroup: group)?.assignment,
                 old == survey.image.partition(ofGroup: group)?.assignment,
-                let topicID = draft.image.groups[group]?.topicID
+                let topicID = draft.image.topics.groups[group]?.topicID
             else { return false }
             switch step.kind {
             case .raiseRate: draft.add([.balancer(.move(groupID: group, move))])
@@ -107,7 +107,7 @@ struct MoveBatch: Sendable {
             case .start:
                 let isOpen = move.to.allSatisfy { node in
                     move.from.contains(node)
-                        || !draft.image.isCordoned(node)
+                        || !draft.image.entityConfigs.isCordoned(node)
                             && !draft.settings.usage.failedDisks.contains(node)
                 }
                 guard mayStart, isOpen,

@@ -73,7 +73,7 @@ struct RunningMoves: Sendable {
             let (group, assignment) = (partition.groupID, partition.assignment)
             let reason = image.balancer.moves[group]?.reason
             // No client can list or cancel the move of a kept topic.
-            guard reason != nil || !image.isKept(group: group) else {
+            guard reason != nil || !image.topics.isKept(group: group) else {
                 if Self.obstacle(of: partition, in: survey) != nil { stalledKept.append(partition) }
                 continue
             }
@@ -121,7 +121,7 @@ struct RunningMoves: Sendable {
         if adding.contains(where: { survey.reports[$0] == nil }) { return .targetUnavailable }
         if adding.contains(where: { survey.usage.disks[$0]?.space() == 0 }) { return .noSpace }
         guard survey.hasMajority(partition, without: []) else { return .noMajority }
-        let id = survey.image.groups[partition.groupID].map {
+        let id = survey.image.topics.groups[partition.groupID].map {
             TopicPartition(topic: $0.topic, partition: $0.index)
         }
         return id.map(survey.awaitsAllReplicas) == true ? .awaitsAllReplicas : nil

@@ -159,7 +159,7 @@ struct ClusterEntry {
             settings.startup.enter(.awaitingLeaders)
             // Recovered cached entries wait for free space, which deleting a topic may have to make.
             await localNode.leaders.waitForLeaders(
-                of: published.current.allGroups,
+                of: published.current.topics.allGroups,
                 in: published,
                 needsFreeSpace: boot.wal.journals.pendingBytes > 0
             )

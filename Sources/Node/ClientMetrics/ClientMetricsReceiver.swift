@@ -132,7 +132,7 @@ package final class ClientMetricsReceiver: Sendable {
 
     private func subscription(of instance: KafkaUUID, _ origin: ClientOrigin) -> ClientSubscription
     {
-        let configs = published.read { $0.clientMetricsConfigs }
+        let configs = published.read { $0.entityConfigs.clientMetrics }
         let all = compiled.withLock { compiled in
             if compiled.configs != configs {
                 // The metadata leader has compiled each subscription before committing it.

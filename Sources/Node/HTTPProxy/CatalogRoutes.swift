@@ -102,10 +102,12 @@ struct CatalogRoutes {
         let image = try await currentImage()
         let access = call.access(.metadata)
         return try await call.work {
-            let identifiers = image.tables.all.filter { image.publishedHead(of: $0) != nil }
-                .compactMap { image.topic($0.topicID)?.name }
-                .filter { access.isVisible($0) }.map(TopicTable.name(ofTopic:)).sorted()
-                .map { JSONValue.object(["namespace": namespace, "name": .string($0)]) }
+            let identifiers = image.tables.all.filter {
+                TopicTables(image).publishedHead(of: $0) != nil
+            }
+            .compactMap { image.topic($0.topicID)?.name }
+            .filter { access.isVisible($0) }.map(TopicTable.name(ofTopic:)).sorted()
+            .map { JSONValue.object(["namespace": namespace, "name": .string($0)]) }
             return .json(.object(["identifiers": .array(identifiers)]))
         }
     }
@@ -116,12 +118,12 @@ struct CatalogRoutes {
     ) async throws -> (table: TopicTable, head: TableVersion) {
         let (image, name) = (try await currentImage(), call.path.table)
         let api: APIKey = operation == .read ? .fetch : .metadata
-        if let topic = image.topicOfTable(named: name),
+        if let topic = TopicTables(image).topicOfTable(named: name),
             call.access(api).denial(of: .describe, on: .topic(topic.name)) == nil
         {
             try call.require(operation, on: .topic(topic.name), for: api)
             if let table = image.tables.live(of: topic.id),
-                let head = image.publishedHead(of: table)
+                let head = TopicTables(image).publishedHead(of: table)
             {
                 return (table, head)
             }

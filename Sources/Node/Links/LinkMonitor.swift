@@ -60,7 +60,7 @@ final class LinkMonitor: Sendable {
         var conditions: [String: NodeCondition] = [:]
         var failures: [(topic: MirroredTopic, failure: TopicFailure)] = []
         for link in image.links.all {
-            let topics = image.topics(of: link)
+            let topics = MirroredTopics(image).all(of: link)
             let fetched = Dictionary(
                 uniqueKeysWithValues: topics.filter(\.isFetched).map { ($0.topic.name, $0) }
             )

@@ -154,7 +154,7 @@ package actor LinkService: LoopActor, LinkBackend {
         }
         var rejoining: [MirroredTopic] = []
         var promotions: [(promotion: Promotion, topics: [MirroredTopic])] = []
-        for topic in image.topics(of: link) {
+        for topic in MirroredTopics(image).all(of: link) {
             if case .rejoining = topic.mirror.state { rejoining.append(topic) }
             guard case .promoting(let promotion) = topic.mirror.state else { continue }
             if let index = promotions.firstIndex(where: { $0.promotion == promotion }) {

@@ -80,7 +80,7 @@ final class StartFollower: @unchecked Sendable {
         let target = min(sourceStart, log.logEndOffset)
         guard target > writer.start, loop.clock.monotonic >= retryAt, let shard
         else { return }
-        let undoRetention = shard.localNode.published.read { $0.undoRetention }
+        let undoRetention = shard.localNode.published.read { UndoPolicy($0).retention }
         if mustKeep(before: target, undoRetention: undoRetention) {
             retryAt = loop.clock.monotonic + Self.retryInterval
             if !hasHidden { delete(before: min(target, retention(on: shard).segmentStart)) }
@@ -152,7 +152,7 @@ final class StartFollower: @unchecked Sendable {
 
     /// Whether the records stay although the source's start has passed them all.
     var keepsRecords: Bool {
-        let undoRetention = shard?.localNode.published.read { $0.undoRetention } ?? 0
+        let undoRetention = shard?.localNode.published.read { UndoPolicy($0).retention } ?? 0
         return mustKeep(before: writer.end, undoRetention: undoRetention)
     }
 

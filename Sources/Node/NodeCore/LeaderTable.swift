@@ -155,7 +155,7 @@ package final class LeaderTable: Sendable {
         in image: MetadataImage
     ) -> NodeID? {
         if let known = leader(of: partition.groupID)?.id { return known }
-        let view = image.clientView(of: partition)
+        let view = image.registry.clientView(of: partition)
         return view.leader < 0 ? nil : view.leader
     }
 

@@ -132,9 +132,10 @@ package actor RegistryService: LoopActor {
     private nonisolated var losses: LogLosses {
         let image = owner.metadata.image
         #if CHRONIK_PLANT
-        let events = PlantedMistake.inForce == .lostSchemaIDsReused ? [] : image.schemaLosses
+        let events =
+            PlantedMistake.inForce == .lostSchemaIDsReused ? [] : SchemasTopic.losses(in: image)
         #else
-        let events = image.schemaLosses
+        let events = SchemasTopic.losses(in: image)
         #endif
         return LogLosses(
             incarnation: image.restore == nil ? 0 : image.bucketClaim?.incarnation ?? 0,

@@ -91,11 +91,11 @@ extension ActSummary {
         self.init(
             id: "\(act.id)",
             kind: kind,
-            subject: .topic(image.name(of: act)),
+            subject: .topic(KeptTopics(image).topicName(of: act)),
             principal: act.principal,
             principals: image.undo.principals(of: act),
             time: act.time,
-            expiry: image.expiry(of: act),
+            expiry: UndoPolicy(image).expiry(of: act),
             state: state
         )
         if !act.isPurging,
@@ -113,7 +113,7 @@ extension ActSummary {
             principal: act.principal,
             principals: act.principal.map { [$0] } ?? [],
             time: act.time,
-            expiry: min(act.time, ClusterTime(.max / 2)) + image.undoRetention,
+            expiry: min(act.time, ClusterTime(.max / 2)) + UndoPolicy(image).retention,
             state: .kept,
             positions: act.positions
         )
@@ -140,13 +140,5 @@ extension KeptPartition {
         guard act.movesStart else { return (count(offsets) - all, max(0, bytes - hiddenBytes)) }
         let own = hidden.filter { $0.act == act.id }.reduce(0) { $0 + count($1.offsets) }
         return (own, own == 0 ? 0 : Int64(Double(hiddenBytes) * Double(own) / Double(all)))
-    }
-}
-
-extension MetadataImage {
-    /// Returns the current name of the act's topic, or its name when it was deleted.
-    func name(of act: UndoAct) -> String {
-        let deletion = undo.acts(of: act.topicID).last { $0.kind == .topicDeletion }
-        return topicNames[act.topicID] ?? deletion?.topic ?? act.topic
     }
 }

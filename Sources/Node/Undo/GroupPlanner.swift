@@ -33,7 +33,10 @@ struct GroupPlanner {
         below changes: [GroupUndo.Change],
         to plan: inout UndoPlan
     ) async {
-        let isQueue = image.shareGroupConfiguration(act.group, staticBroker: [:]).usesQueueSettings
+        let isQueue = GroupConfigurationResolver(image).shareGroupConfiguration(
+            act.group,
+            staticBroker: [:]
+        ).usesQueueSettings
         let byTopic = Dictionary(grouping: changes, by: \.topic)
         let topics = byTopic.keys.sorted().compactMap { image.topic($0) }
         let found = await parts.records.describe(topics, for: act.group)

@@ -8,7 +8,7 @@ struct TablePlanner {
     let act: UndoAct
     let image: MetadataImage
 
-    private var topicName: String { image.name(of: act) }
+    private var topicName: String { KeptTopics(image).topicName(of: act) }
 
     func addUndo(to plan: inout UndoPlan) {
         if let table = act.deletedTable.flatMap({ image.tables[$0] }) {
@@ -39,7 +39,7 @@ struct TablePlanner {
                 "A cluster that is restored from an earlier recovery point then lacks the table's files."
             )
         }
-        if image.mayHaveForgottenTables, image.bucketClaim != nil {
+        if TopicTables(image).mayHaveForgottenTables, image.bucketClaim != nil {
             plan.details.append(
                 "If a restore or a recovery has left the files of a later table, they are erased too."
             )

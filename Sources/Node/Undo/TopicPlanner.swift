@@ -35,7 +35,7 @@ struct TopicPlanner {
     let image: MetadataImage
     let parts: UndoParts
 
-    private var topicName: String { image.name(of: act) }
+    private var topicName: String { KeptTopics(image).topicName(of: act) }
     private var tables: TablePlanner { TablePlanner(act: act, image: image) }
 
     /// Without a name, a deleted topic returns under its own.
@@ -59,7 +59,7 @@ struct TopicPlanner {
                 "--replace is only for a deleted topic, and --keep-positions only for deleted records"
             )
         }
-        try image.checkUndo(of: act, as: name, replacing: replaced?.id)
+        try UndoPolicy(image).checkUndo(of: act, as: name, replacing: replaced?.id)
         let acts = image.undo.undone(with: act)
         var (plan, partitions) = await begin(with: acts)
         plan.name = name
@@ -82,7 +82,7 @@ struct TopicPlanner {
         case .tableDeletion: tables.addUndo(to: &plan)
         case .recordDeletion, .mirrorStart, .retention: addRecords(of: acts, to: &plan, partitions)
         }
-        let values = acts.reversed().flatMap(image.values(restoredBy:))
+        let values = acts.reversed().flatMap(UndoPolicy(image).values(restoredBy:))
         plan.details += values.map(Self.describe)
         if !values.isEmpty, image.links.mirror(of: act.topicID)?.isReadOnly == true {
             plan.warnings.append(
@@ -191,7 +191,8 @@ struct TopicPlanner {
             )
         }
         guard let topic = image.storedTopic(act.topicID),
-            case let age = image.clusterConfiguration(of: topic).retentionMilliseconds, age >= 0
+            case let age = TopicConfigurationResolver(image).clusterConfiguration(of: topic)
+                .retentionMilliseconds, age >= 0
         else { return }
         let retention = ConfigUnits.spoken(age)
         plan.details.append(
@@ -279,7 +280,8 @@ struct TopicPlanner {
     /// The operator may have meant one of them, so the largest are named with what they keep.
     private func addOtherActs(to plan: inout UndoPlan) async {
         let others = image.undo.all.filter {
-            $0.state == .kept && image.name(of: $0) == topicName && !plan.acts.contains("\($0.id)")
+            $0.state == .kept && KeptTopics(image).topicName(of: $0) == topicName
+                && !plan.acts.contains("\($0.id)")
         }
         guard !others.isEmpty else { return }
         let ids = others.map(\.holdingTopicID).distinct { $0 }

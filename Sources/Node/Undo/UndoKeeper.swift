@@ -66,14 +66,14 @@ package actor UndoKeeper: LoopActor, MetadataObserver {
         let image = cluster.image
         guard isLeader, !isStopped, image.undo.count > 0 else { return }
         let clock = cluster.localNode.clusterClock
-        let (mayExpire, now) = (clock.mayExpire(after: image.undoRetention), clock.now)
+        let (mayExpire, now) = (clock.mayExpire(after: UndoPolicy(image).retention), clock.now)
         var delay = Self.maxInterval
         for act in image.undo.inProgress {
             start(act.isPurging ? .erase : .undo(topicID: act.topicID))
         }
         if let next = image.undo.nextToExpire {
-            let left = image.expiry(of: next).rawValue &- now.rawValue
-            if image.undoRetention == 0 || mayExpire && left <= 0 {
+            let left = UndoPolicy(image).expiry(of: next).rawValue &- now.rawValue
+            if UndoPolicy(image).retention == 0 || mayExpire && left <= 0 {
                 start(.expire)
             } else {
                 delay = min(delay, mayExpire ? .milliseconds(min(left, 3_600_000)) : .seconds(1))

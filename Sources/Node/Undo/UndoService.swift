@@ -20,7 +20,7 @@ package struct UndoService: Sendable {
     }
 
     /// Milliseconds for which an act can be undone; 0 if none is kept.
-    package var retention: Milliseconds { cluster.image.undoRetention }
+    package var retention: Milliseconds { UndoPolicy(cluster.image).retention }
 
     /// The acts of a topic or group, or all; oldest first.
     ///
@@ -61,7 +61,9 @@ package struct UndoService: Sendable {
     ) async -> (acts: [ActSummary], isComplete: Bool) {
         let current = try? await cluster.metadata.linearizableImage()
         let image = current ?? cluster.image
-        let acts = image.undo.all.filter { subject == nil || subject == .topic(image.name(of: $0)) }
+        let acts = image.undo.all.filter {
+            subject == nil || subject == .topic(KeptTopics(image).topicName(of: $0))
+        }
         let topics = (withSizes ? acts : []).compactMap { image.storedTopic($0.holdingTopicID) }
         let sizes = await parts.records.describe(topics.distinct(by: \.id))
         let summaries = acts.map { act in
@@ -84,7 +86,9 @@ package struct UndoService: Sendable {
     package func latestAct(of subject: ActSummary.Subject) async -> ActSummary? {
         guard case .topic(let name) = subject else { return await list(of: subject).acts.last }
         let image = cluster.image
-        return image.undo.all.last { image.name(of: $0) == name }.map { ActSummary($0, in: image) }
+        return image.undo.all.last { KeptTopics(image).topicName(of: $0) == name }.map {
+            ActSummary($0, in: image)
+        }
     }
 
     /// Returns what the purges among these acts wait for.
@@ -166,7 +170,7 @@ package struct UndoService: Sendable {
         in image: MetadataImage
     ) throws(MetadataError) -> UndoAct {
         let found = image.undo.all.last { act in
-            guard image.name(of: act) == topic else { return false }
+            guard KeptTopics(image).topicName(of: act) == topic else { return false }
             if let id { return id == "\(act.id)" }
             // The other acts of a deleted topic wait until it is back.
             let isReachable =
@@ -224,7 +228,7 @@ package struct UndoService: Sendable {
         let reason =
             image.featureLevel < .level4
             ? "undo needs feature level 4; upgrade every node"
-            : image.undoRetention == 0 ? "undo.retention.ms is 0" : "see chronik undo list"
+            : UndoPolicy(image).retention == 0 ? "undo.retention.ms is 0" : "see chronik undo list"
         let what = id.map { "no act '\($0.prefix(64))'" } ?? "nothing to undo"
         return .init(.resourceNotFound, "\(kind) '\(name.prefix(249))' has \(what); \(reason)")
     }

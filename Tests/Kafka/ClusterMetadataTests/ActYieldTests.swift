@@ -63,8 +63,8 @@ struct ActYieldTests {
         let snapshot = MetadataRecord.snapshot(of: cluster.image, at: .init(offset: 1, term: 1))
         let restored = try MetadataImage(log: snapshot)
         expectEqual(restored.undo.endedEarly.map(\.act.id), [2, 1])
-        expectEqual(restored.remains(named: "t1").map(\.topicID), [Cluster.id(1)])
-        expectEqual(restored.hasForgottenTopics, false)
+        expectEqual(RemovedTopics(restored).remains(named: "t1").map(\.topicID), [Cluster.id(1)])
+        expectEqual(RemovedTopics(restored).hasForgottenTopics, false)
     }
 
     @Test mutating func `at the limit of acts, a trial says which one ends`() throws {

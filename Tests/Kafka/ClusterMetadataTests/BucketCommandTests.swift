@@ -112,10 +112,10 @@ struct BucketCommandTests {
             expectEqual(image.bucketClaim, Self.second)
             expectEqual(image.nextProducerID, 9_000)
             expectEqual(image.restore, cluster.image.restore)
-            expectEqual(image.configRecords, Self.configs)
+            expectEqual(ClusterRestore.configRecords(in: image), Self.configs)
             expectEqual(image.topic("a")?.configs, ["remote.storage.enable": "true"])
             expectEqual(
-                image.allGroups.map { image.restore?.includes(group: $0) },
+                image.topics.allGroups.map { image.restore?.includes(group: $0) },
                 [true, true, false]
             )
         }

@@ -35,15 +35,15 @@ struct ClientMetricsSubscriptionTests {
         let image = try MetadataImage(
             log: MetadataRecord.snapshot(of: cluster.image, at: .init(offset: 9, term: 1))
         )
-        expectEqual(image.clientMetricsConfigs, ["s": ["metrics": "a.,c."]])
+        expectEqual(image.entityConfigs.clientMetrics, ["s": ["metrics": "a.,c."]])
         let record = MetadataRecord.entityConfig(
             .clientMetrics("s"),
             key: "metrics",
             value: "a.,c."
         )
-        expectEqual(image.configRecords, [record])
+        expectEqual(ClusterRestore.configRecords(in: image), [record])
         expectNil(alter("s", "metrics", .delete))
-        #expect(cluster.image.clientMetricsConfigs.isEmpty)
+        #expect(cluster.image.entityConfigs.clientMetrics.isEmpty)
     }
 
     @Test mutating func `bad values get Kafka's errors, and nothing is stored`() {
@@ -63,7 +63,7 @@ struct ClientMetricsSubscriptionTests {
         ] {
             expectEqual(alter("s", "match", .set(match)), .invalidConfig, "\(match)")
         }
-        #expect(cluster.image.clientMetricsConfigs.isEmpty)
+        #expect(cluster.image.entityConfigs.clientMetrics.isEmpty)
     }
 
     @Test mutating func `the number of subscriptions is limited`() {
@@ -78,6 +78,6 @@ struct ClientMetricsSubscriptionTests {
         cluster = Cluster()
         raise(to: .level2)
         expectEqual(alter("s", "metrics", .set("*")), .invalidRequest)
-        #expect(cluster.image.clientMetricsConfigs.isEmpty)
+        #expect(cluster.image.entityConfigs.clientMetrics.isEmpty)
     }
 }

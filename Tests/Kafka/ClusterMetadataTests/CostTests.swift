@@ -57,9 +57,9 @@ struct CostTests {
     @Test func `what changed is found without looking at what has not`() {
         let (before, after) = images(topics: 2_000)
         // All but one of the root's 32.
-        expectEqual(forbidShared(before.topics, after.topics), 31)
-        expectEqual(forbidShared(before.topicNames, after.topicNames), 31)
-        expectEqual(forbidShared(before.groups, after.groups), 31)
+        expectEqual(forbidShared(before.topics.byName, after.topics.byName), 31)
+        expectEqual(forbidShared(before.topics.names, after.topics.names), 31)
+        expectEqual(forbidShared(before.topics.groups, after.topics.groups), 31)
         let delta = MetadataDelta(from: before, to: after)
         expectEqual(delta.createdTopics.map(\.name), ["one-more"])
         expectEqual(delta.partitions.count, 1)

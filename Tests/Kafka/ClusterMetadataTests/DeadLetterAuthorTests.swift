@@ -46,7 +46,7 @@ struct DeadLetterAuthorTests {
     }
 
     private var authors: [String]? {
-        cluster.image.deadLetterAuthors(of: "g")?.map(\.principal.name)
+        DeadLetterSettings(cluster.image).authors(of: "g")?.map(\.principal.name)
     }
 
     @Test mutating func `whoever names the topic or adds copies is kept, until it is named again`()
@@ -75,7 +75,7 @@ struct DeadLetterAuthorTests {
             log: MetadataRecord.snapshot(of: cluster.image, at: .init(offset: 9, term: 1))
         )
         let author = ClientIdentity(principal: Principal(user: "CN=a b"), host: "::1", listener: "")
-        expectEqual(restored.deadLetterAuthors(of: "g"), [author])
+        expectEqual(DeadLetterSettings(restored).authors(of: "g"), [author])
         expectEqual(restored.configs(of: .group("g")), [Self.target: "dlq.g"])
         for key in DeadLetterAuthors.keys {
             let forged = try set(key, "::1 User:root", as: "alice")
@@ -99,7 +99,7 @@ struct DeadLetterAuthorTests {
         start(at: .level3)
         try set(Self.target, "dlq.g", as: "alice")
         expectNil(authors)
-        expectEqual(cluster.image.deadLetterTopic(of: "g"), "dlq.g")
+        expectEqual(DeadLetterSettings(cluster.image).topic(of: "g"), "dlq.g")
     }
 
     @Test mutating func `each author keeps its groups from level 6 on, and is unknown before`()
@@ -115,7 +115,7 @@ struct DeadLetterAuthorTests {
         let restored = try MetadataImage(
             log: MetadataRecord.snapshot(of: cluster.image, at: .init(offset: 9, term: 1))
         )
-        let found = try unwrap(restored.deadLetterAuthors(of: "g"))
+        let found = try unwrap(DeadLetterSettings(restored).authors(of: "g"))
         expectEqual(found.map(\.principal.name), ["CN=a\tb\nc", "x\ty"])
         expectEqual(found.map(\.groups), [["a b", "staff"].map(Principal.init(group:)), []])
         expectEqual(found.map(\.host), ["::1", "::1"])
@@ -132,7 +132,10 @@ struct DeadLetterAuthorTests {
         expectNil(authors)
         for index in 0..<64 {
             try set(Self.target, "dlq.g", as: "alice", in: most, of: "g\(index)")
-            expectEqual(cluster.image.deadLetterAuthors(of: "g\(index)")?.first?.groups.count, 32)
+            expectEqual(
+                DeadLetterSettings(cluster.image).authors(of: "g\(index)")?.first?.groups.count,
+                32
+            )
         }
         try set(Self.target, "dlq.g", as: "alice", in: ["x"])
         expectNil(authors)
@@ -146,11 +149,11 @@ struct DeadLetterAuthorTests {
         ]
         let ofOne = cluster.run(.alterEntityConfigs(.broker(1), changes, validateOnly: false))
         expectTrue(ofOne != .outcomes([.done]))
-        expectTrue(!cluster.image.deadLettersRequireRead)
+        expectTrue(!DeadLetterSettings(cluster.image).requiresRead)
         for level in [FeatureLevel.level3, .level4] {
             start(at: level)
             cluster.run(.alterBrokerConfigs(changes, validateOnly: false))
-            expectEqual(cluster.image.deadLettersRequireRead, (level == .level4))
+            expectEqual(DeadLetterSettings(cluster.image).requiresRead, (level == .level4))
         }
     }
 }

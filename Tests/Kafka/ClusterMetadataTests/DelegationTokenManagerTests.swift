@@ -84,7 +84,7 @@ struct DelegationTokenManagerTests {
         var image = controller(with: tokens).decided
         image.replay(.security(.bootstrapMark(user: "admin", isSuperUser: true)))
         expectEqual(image.delegationTokens.all(), [tokens[1]])
-        expectTrue(image.hasCredentials)
+        expectTrue(image.security.hasCredentials)
     }
 
     @Test func `a snapshot has the tokens, and neither a recovery point nor a text has their keys`()

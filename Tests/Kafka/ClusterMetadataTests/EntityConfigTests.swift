@@ -50,12 +50,15 @@ struct EntityConfigTests {
         expectNil(alter(.group("h"), ["consumer.assignment.interval.ms": "0"]))
         expectNil(alter(.group("i"), [Self.session: "50000"], validateOnly: true))
         let image = try restored()
-        expectEqual(image.configuredGroups, ["g", "h"])
+        expectEqual(image.entityConfigs.configuredGroups, ["g", "h"])
         let expected = GroupConfiguration(sessionTimeout: 50_000, heartbeatInterval: 6_000)
-        expectEqual(image.groupConfiguration("g"), expected)
-        expectEqual(image.groupConfiguration("h"), GroupConfiguration(assignmentInterval: 0))
+        expectEqual(GroupConfigurationResolver(image).groupConfiguration("g"), expected)
+        expectEqual(
+            GroupConfigurationResolver(image).groupConfiguration("h"),
+            GroupConfiguration(assignmentInterval: 0)
+        )
         expectNil(alter(.group("g"), [Self.session: nil, Self.heartbeat: nil]))
-        expectEqual(cluster.image.configuredGroups, ["h"])
+        expectEqual(cluster.image.entityConfigs.configuredGroups, ["h"])
     }
 
     @Test mutating func `a group's values stay within the node's bounds`() {
@@ -68,7 +71,7 @@ struct EntityConfigTests {
         expectEqual(alter(.group("g"), ["share.session.timeout.ms": "50000"]), .invalidConfig)
         let longID = String(repeating: "g", count: GroupConfigurationKey.maxGroupIDBytes + 1)
         expectEqual(alter(.group(longID), [Self.session: "50000"]), .invalidRequest)
-        #expect(cluster.image.configuredGroups.isEmpty)
+        #expect(cluster.image.entityConfigs.configuredGroups.isEmpty)
         raiseLevel(settings: ["group.consumer.min.session.timeout.ms": "1000"])
         expectEqual(alter(.group("g"), [Self.session: "5000"]), .invalidConfig)
         expectNil(alter(.group("g"), [Self.session: "5001"]))
@@ -133,7 +136,7 @@ struct EntityConfigTests {
             configs: configs
         )
         cluster.run(.createTopics([topic], validateOnly: false))
-        let groups = cluster.image.allGroups
+        let groups = cluster.image.topics.allGroups
         var image = cluster.image
         for (group, leader) in zip(groups, [1, 2, 1] as [NodeID]) {
             let leadership = PartitionLeadership(leader: leader, epoch: 1, inSync: [leader])

@@ -40,7 +40,7 @@ struct EpochFloorTests {
         for number in 0..<3 * EpochFloors.capacity {
             image.replay(.epochFloor(topic: "\(number)", 20))
         }
-        #expect(image.epochFloors.records.count <= EpochFloors.capacity + 1)
+        #expect(image.topics.epochFloors.records.count <= EpochFloors.capacity + 1)
         var restored = try MetadataImage(
             log: MetadataRecord.snapshot(of: image, at: .init(offset: 1, term: 1))
         )

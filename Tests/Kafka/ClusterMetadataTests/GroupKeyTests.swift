@@ -55,8 +55,18 @@ struct GroupKeyTests {
         expectNil(expected.deadLetterTopic)
         (expected.deliveryLimit, expected.lockDurationMs, expected.ordersByKey) = (3, 20_000, true)
         (expected.retryBackoffMs, expected.retryBackoffMaxMs) = (600_000, 600_000)
-        expectEqual(cluster.image.shareGroupConfiguration("g", staticBroker: node), expected)
-        let streams = cluster.image.streamsGroupConfiguration("g", on: 1, staticBroker: node)
+        expectEqual(
+            GroupConfigurationResolver(cluster.image).shareGroupConfiguration(
+                "g",
+                staticBroker: node
+            ),
+            expected
+        )
+        let streams = GroupConfigurationResolver(cluster.image).streamsGroupConfiguration(
+            "g",
+            on: 1,
+            staticBroker: node
+        )
         expectEqual(streams.standbyReplicas, 1)
         expectEqual(streams.initialRebalanceDelayMs, 3_000)
         expectEqual(streams.timers.sessionTimeout, 50_000)
@@ -118,7 +128,10 @@ struct GroupKeyTests {
         expectEqual(set(Self.target, "__consumer_offsets"), .invalidConfig)
         expectNil(set(Self.target, " failed "))
         expectEqual(
-            cluster.image.shareGroupConfiguration("g", staticBroker: [:]).deadLetterTopic,
+            GroupConfigurationResolver(cluster.image).shareGroupConfiguration(
+                "g",
+                staticBroker: [:]
+            ).deadLetterTopic,
             "failed"
         )
         expectEqual(

@@ -22,6 +22,6 @@ struct GroupPolicyTests {
             image.replay(.broker(id: node, host: "node", port: 9092, rack: nil))
             image.replay(.policy(.node(node, policy)))
         }
-        expectEqual(image.duePolicy(members: 3).protections, [.acls])
+        expectEqual(ClusterPolicy.due(members: 3, in: image).protections, [.acls])
     }
 }

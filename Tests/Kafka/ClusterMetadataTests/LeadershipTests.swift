@@ -24,7 +24,7 @@ struct LeadershipTests {
     }
 
     private var view: ClientPartitionView? {
-        cluster.partition("t").map { cluster.image.clientView(of: $0) }
+        cluster.partition("t").map { cluster.image.registry.clientView(of: $0) }
     }
 
     @Test mutating func `a leader is known once it reports, and terms only rise`() {

@@ -225,7 +225,7 @@ struct LinkTests {
         expectNil(rejoin(3, mayMoveAside: true))
         expectNil(run(anew))
         expectTrue(cluster.image.topic("own")?.id == Cluster.id(4))
-        expectTrue(cluster.image.removedTopics.isEmpty)
+        expectTrue(cluster.image.topics.removed.isEmpty)
         expectEqual(MetadataDelta(from: before, to: cluster.image).vanishedTopics, [Cluster.id(3)])
     }
 
@@ -296,7 +296,7 @@ struct LinkTests {
         restored.run(
             .bucket(.beginRestore(BucketClaim(incarnation: 2, token: Cluster.id(9)), restore))
         )
-        restored.run(.bucket(.restoreConfigs(saved.configRecords)))
+        restored.run(.bucket(.restoreConfigs(ClusterRestore.configRecords(in: saved))))
         restored.run(.bucket(.restoreTopics([Self.mirror("b", 2).topic])))
         expectEqual(restored.image.links["move"]?.state, .paused)
         expectEqual(restored.image.topic("b")?.isReadOnly, true)

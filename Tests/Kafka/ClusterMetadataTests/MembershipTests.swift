@@ -32,7 +32,7 @@ struct `Draining, removing and recovering brokers` {
         #expect(cluster.create("named", number: 2, assignments: [[4]])?.code != ErrorCode.none)
         cluster.run(.reassign([.init(topic: "old", partition: 0, replicas: [1, 2, 4])]))
         cluster.create("new", number: 3, partitions: 8)
-        expectTrue(cluster.image.partitionCount == 9 && cluster.image.loads[4] == nil)
+        expectTrue(cluster.image.partitionCount == 9 && cluster.image.topics.loads[4] == nil)
         var image = cluster.image
         image.replay(.brokerRegistration(Cluster.broker(4, run: 1), epoch: 99))
         expectEqual(image.broker(4)?.status, .draining)
@@ -63,8 +63,11 @@ struct `Draining, removing and recovering brokers` {
         let records = MetadataRecord.snapshot(of: cluster.image, at: .init(offset: 1, term: 1))
         let image = try MetadataImage(log: records)
         expectEqual(image.brokers.map(\.status), [.active, .active, .draining])
-        expectEqual(image.removedNodes, [.init(id: 4, directoryID: Cluster.broker(4).directoryID)])
-        expectEqual(image.nextBrokerEpoch, cluster.image.nextBrokerEpoch)
+        expectEqual(
+            image.registry.removedNodes,
+            [.init(id: 4, directoryID: Cluster.broker(4).directoryID)]
+        )
+        expectEqual(image.registry.nextBrokerEpoch, cluster.image.registry.nextBrokerEpoch)
     }
 
     @Test func `after a recovery no node begins a partition that has no surviving replica`() {
@@ -72,9 +75,9 @@ struct `Draining, removing and recovering brokers` {
         cluster.create("t", assignments: [[3, 1, 2], [3, 4, 1]])
         var image = cluster.image
         let new = [NodeID(1): Cluster.id(1), 2: Cluster.id(2)]
-        image.recover(survivors: new, sources: [1: 2], epoch: 500)
+        MajorityRecovery.recover(&image, survivors: new, sources: [1: 2], epoch: 500)
         expectEqual(image.brokers.map(\.id), [1, 2])
-        expectEqual(image.removedNodes.count, 4)
+        expectEqual(image.registry.removedNodes.count, 4)
         expectEqual(image.partition(ofGroup: 1)?.beginning(on: 2), .initialVoter(voters: [2]))
         expectEqual(
             image.partition(ofGroup: 1)?.beginning(on: 1),

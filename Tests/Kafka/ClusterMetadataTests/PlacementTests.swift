@@ -44,7 +44,7 @@ struct PlacementTests {
     @Test func `many small topics spread evenly too`() {
         var cluster = Cluster(brokers: 1...5)
         for number in 0..<200 { cluster.create("t\(number)", number: number + 1) }
-        let loads = cluster.image.loads.values
+        let loads = cluster.image.topics.loads.values
         expectTrue(isEven(loads.map(\.preferred)))
         expectTrue(isEven(loads.map(\.replicas), within: 3))
     }

@@ -30,8 +30,13 @@ struct QueueWarningTests {
             }
         }
         for (key, value) in defaults { image.replay(.brokerConfig(key: key, value: value)) }
-        return image.queueWarnings(of: "g", configs: group, topics: topics, staticBroker: [:])
-            .map(\.message)
+        return QueueAudit(image).queueWarnings(
+            of: "g",
+            configs: group,
+            topics: topics,
+            staticBroker: [:]
+        )
+        .map(\.message)
     }
 
     private func isOne(_ found: [String], saying text: String) -> Bool {

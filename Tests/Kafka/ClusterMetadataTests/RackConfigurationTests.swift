@@ -58,7 +58,7 @@ struct RackConfigurationTests {
         let changes = restored.merging(["retention.ms": "5"]) { $1 }
         expectEqual(cluster.refusal(altering: "t", changes), "")
         expectEqual(
-            cluster.partition("t").flatMap(cluster.image.preferredLeader),
+            cluster.partition("t").flatMap(PlacementRules(cluster.image).preferredLeader),
             cluster.partition("t")?.replicas[0]
         )
     }
@@ -67,7 +67,7 @@ struct RackConfigurationTests {
         func path(of name: String, at level: FeatureLevel) throws -> ReplicationPath {
             var cluster = cluster(at: level)
             cluster.create(name)
-            return cluster.image.configuration(
+            return TopicConfigurationResolver(cluster.image).configuration(
                 of: try unwrap(cluster.image.topic(name)),
                 on: 1,
                 staticBroker: [ReplicationPath.defaultKey: "bucket"]

@@ -97,7 +97,10 @@ struct ReassignmentTests {
         expectEqual(reassign([3, 1, 2]), ErrorCode.none)
         expectEqual(cluster.partition("t")?.replicas, [3, 1, 2])
         expectEqual(cluster.partition("t")?.assignment.isMoving, false)
-        expectTrue(cluster.image.loads[3]?.preferred == 1 && cluster.image.loads[1]?.preferred == 0)
+        expectTrue(
+            cluster.image.topics.loads[3]?.preferred == 1
+                && cluster.image.topics.loads[1]?.preferred == 0
+        )
     }
 
     @Test mutating func `targets that cannot be are refused`() {

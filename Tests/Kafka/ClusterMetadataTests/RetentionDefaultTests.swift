@@ -21,7 +21,7 @@ struct RetentionDefaultTests {
             policy.wanted.retention[key] = value
             image.replay(.policy(.node(NodeID(Int32(index + 1)), policy)))
         }
-        image.replay(.policy(.cluster(image.duePolicy(members: 3))))
+        image.replay(.policy(.cluster(ClusterPolicy.due(members: 3, in: image))))
     }
 
     private mutating func declare(days: [Int64?]) {

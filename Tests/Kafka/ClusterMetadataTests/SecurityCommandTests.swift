@@ -92,16 +92,16 @@ struct SecurityCommandTests {
         let image = try MetadataImage(
             log: MetadataRecord.snapshot(of: cluster.image, at: .init(offset: 1, term: 1))
         )
-        expectEqual(image.securityRecords, cluster.image.securityRecords)
-        expectEqual(image.securityRecordCount, 8)
-        expectEqual(cluster.image.securityRecordCount, 8)
+        expectEqual(image.security.records, cluster.image.security.records)
+        expectEqual(image.security.recordCount, 8)
+        expectEqual(cluster.image.security.recordCount, 8)
         expectEqual(image.users.names, ["alice", "former", "root"])
         expectEqual(image.users.credentials(of: "alice"), [Self.credential(.sha512)])
         expectEqual(image.users.names.filter(image.users.isBootstrapUser), ["root"])
         expectTrue(image.users.wasBootstrapped("former"))
         expectEqual(image.acls.all, [Self.acl("b")])
         expectEqual(image.quotas[Self.alice]?.all.map(\.value), [0.5])
-        expectEqual(image.withoutUsers.securityRecords, Array(image.securityRecords.suffix(2)))
+        expectEqual(image.withoutUsers.security.records, Array(image.security.records.suffix(2)))
     }
 
     @Test func `a bootstrap user is created once, and is a super user until it is deleted`() {
@@ -172,7 +172,7 @@ struct SecurityCommandTests {
         ]
         let codes = cluster.alter(others + [.acl(Self.acl("a"))])
         expectEqual(codes, others.map { _ in .invalidRequest } + [.none])
-        expectEqual(cluster.image.securityRecords, [.acl(Self.acl("a"))])
+        expectEqual(cluster.image.security.records, [.acl(Self.acl("a"))])
         let ids = ["x", "\u{f7ff}"].map { (letter: String) -> SecurityRecord in
             let id = String(repeating: letter, count: 32_767)
             return .acl(AclBinding(.allow, .anonymous, .read, on: .group, id))

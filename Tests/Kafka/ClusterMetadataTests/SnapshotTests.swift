@@ -38,29 +38,35 @@ struct SnapshotTests {
         expectEqual(restored.fingerprint, whole.fingerprint)
         // The fingerprint is a snapshot itself: what both leave out shows only so.
         #expect(MetadataDelta(from: whole, to: restored).isEmpty)
-        expectEqual(restored.removedTopics, whole.removedTopics)
+        expectEqual(restored.topics.removed, whole.topics.removed)
         expectEqual(restored.brokers, whole.brokers)
         expectEqual(restored.brokerConfigs, whole.brokerConfigs)
         expectEqual(restored.nextGroupID, whole.nextGroupID)
         expectEqual(restored.nextProducerID, whole.nextProducerID)
-        expectEqual(restored.nextBrokerEpoch, whole.nextBrokerEpoch)
+        expectEqual(restored.registry.nextBrokerEpoch, whole.registry.nextBrokerEpoch)
         for record in history.log[cut...] {
             whole.replay(record)
             // Read back from its bytes, as a log has it.
             restored.replay(try MetadataRecord(decoding: record.encoded()))
         }
         expectEqual(restored.fingerprint, whole.fingerprint)
-        expectEqual(restored.loads, whole.loads.filter { restored.loads[$0.key] != nil })
+        expectEqual(
+            restored.topics.loads,
+            whole.topics.loads.filter { restored.topics.loads[$0.key] != nil }
+        )
         expectEqual(whole.fingerprint, history.image.fingerprint)
         expectEqual(restored.partitionCount, whole.partitionCount)
-        expectEqual(restored.groups.count, whole.groups.count)
+        expectEqual(restored.topics.groups.count, whole.topics.groups.count)
         var names: [UInt64: String] = [:]
         for topic in restored.sortedTopics {
             for partition in topic.partitions { names[partition.groupID] = topic.name }
         }
-        expectEqual(names.count, restored.groups.count)
+        expectEqual(names.count, restored.topics.groups.count)
         for (group, name) in names {
-            expectEqual(restored.groups[group].flatMap { restored.topicNames[$0.topicID] }, name)
+            expectEqual(
+                restored.topics.groups[group].flatMap { restored.topics.names[$0.topicID] },
+                name
+            )
         }
     }
 
@@ -106,7 +112,7 @@ struct SnapshotTests {
         expectTrue(pieces.allSatisfy { $0.count < MetadataSnapshot.pieceBytes + 4_096 })
         try expectEqual(restore(pieces).fingerprint, cluster.image.fingerprint)
         let restored = try restore(pieces)
-        expectEqual(restored.topicConfusable(with: "topic_7"), "topic.7")
+        expectEqual(restored.topics.topicConfusable(with: "topic_7"), "topic.7")
     }
 
     @Test func `pieces are taken once, in order, of one snapshot, and all of them`() throws {

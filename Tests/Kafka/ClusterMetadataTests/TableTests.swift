@@ -108,7 +108,7 @@ struct TableTests {
         cluster.run(.undo(.begin(act: 1, name: "other")))
         cluster.run(.undo(.finish(act: 1)))
         expectEqual(commit(revision: 1, version: 1), ErrorCode.none)
-        expectEqual(cluster.image.topicOfTable(named: "other")?.id, Self.id)
+        expectEqual(TopicTables(cluster.image).topicOfTable(named: "other")?.id, Self.id)
 
         cluster.run(.deleteTopics([Self.id]))
         cluster.run(.undo(.purge(act: 2)))
@@ -140,7 +140,7 @@ struct TableTests {
     @Test mutating func `the copy that undoes a compaction is no table`() {
         create()
         set("compact", key: "cleanup.policy")
-        expectEqual(cluster.image.keptTopics.map(\.writesTable), [false])
+        expectEqual(KeptTopics(cluster.image).all.map(\.writesTable), [false])
     }
 
     @Test mutating func `a recovery point has the tables from before its logs`() {
@@ -150,10 +150,11 @@ struct TableTests {
         let earlier = cluster.image
         commit(revision: 2, version: 2)
         expectEqual(
-            cluster.image.withTables(of: earlier).tables[Self.folder]?.progress.head?.number,
+            TopicTables(cluster.image).withTables(of: earlier).tables[Self.folder]?.progress.head?
+                .number,
             1
         )
-        expectEqual(cluster.image.withTables(of: empty).tables.count, 0)
+        expectEqual(TopicTables(cluster.image).withTables(of: empty).tables.count, 0)
     }
 
     @Test mutating func `tables survive the log's bytes and a snapshot`() throws {
@@ -170,7 +171,7 @@ struct TableTests {
     }
 
     @Test func `a table's name finds only its own topic`() {
-        expectEqual(cluster.image.topicOfTable(named: "web_clicks")?.name, Self.topic)
-        expectEqual(cluster.image.topicOfTable(named: "web.clicks")?.name, nil)
+        expectEqual(TopicTables(cluster.image).topicOfTable(named: "web_clicks")?.name, Self.topic)
+        expectEqual(TopicTables(cluster.image).topicOfTable(named: "web.clicks")?.name, nil)
     }
 }

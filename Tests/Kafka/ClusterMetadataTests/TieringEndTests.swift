@@ -31,7 +31,7 @@ struct TieringEndTests {
     private var configs: [String: String]? { cluster.image.topic("t")?.configs }
 
     private var kept: RetentionLimits? {
-        cluster.image.topic("t").flatMap(cluster.image.tieringEnd)
+        cluster.image.topic("t").flatMap(TieringEndRules(cluster.image).tieringEnd)
     }
 
     private static func change(_ values: [String: String]) -> MetadataCommand.Request {

@@ -20,7 +20,7 @@ struct UndoTests {
     private var acts: [Int64] { cluster.image.undo.all.map(\.id) }
 
     private var configuration: UndoConfiguration? {
-        cluster.image.storedTopic(Cluster.id(1)).map(cluster.image.undoConfiguration)
+        cluster.image.storedTopic(Cluster.id(1)).map(UndoPolicy(cluster.image).undoConfiguration)
     }
 
     private mutating func set(_ key: String, _ value: String) {
@@ -60,7 +60,9 @@ struct UndoTests {
         cluster.run(.deleteTopics([Cluster.id(1)]))
         let name = MetadataImage.keptName(of: Cluster.id(1))
         expectEqual(
-            cluster.image.namingKeptTopics(in: "\(name)-12: ~ of \(name), in topics/t\(name)-0 ~"),
+            KeptTopics(cluster.image).namingKeptTopics(
+                in: "\(name)-12: ~ of \(name), in topics/t\(name)-0 ~"
+            ),
             "t-12 (deleted): ~ of t (deleted), in topics/t\(name)-0 ~"
         )
     }
@@ -76,8 +78,8 @@ struct UndoTests {
         expectNil(image.group(of: name, 0))
         expectTrue(image.allTopics.isEmpty)
         expectTrue(image.topicCount == 0)
-        expectTrue(image.topicNames.isEmpty)
-        expectEqual(image.allGroups, before.allGroups)
+        expectTrue(image.topics.names.isEmpty)
+        expectEqual(image.topics.allGroups, before.topics.allGroups)
         let delta = MetadataDelta(from: before, to: image)
         expectEqual(delta.deletedTopics.map(\.name), ["t"])
         expectEqual(delta.renamedTopics.count, 1)
@@ -100,7 +102,7 @@ struct UndoTests {
         expectTrue(back.id == Cluster.id(1))
         expectTrue(back.directoryName == "t")
         expectTrue(acts.isEmpty)
-        expectEqual(cluster.image.groups[back.partitions[2].groupID]?.topic, "old")
+        expectEqual(cluster.image.topics.groups[back.partitions[2].groupID]?.topic, "old")
         try checkReplay()
     }
 
@@ -115,7 +117,7 @@ struct UndoTests {
         cluster.now = ClusterTime(Self.day)
         cluster.run(.undo(.expire))
         expectEqual(acts, [2])
-        expectEqual(cluster.image.removedTopics, [Cluster.id(1)])
+        expectEqual(cluster.image.topics.removed, [Cluster.id(1)])
         expectTrue(cluster.image.undo.isFinal(1))
         expectTrue(!cluster.image.undo.isFinal(3))
     }
@@ -214,14 +216,16 @@ struct UndoTests {
         )
         expectTrue(copy.isKept)
         expectTrue(copy.partitions.count == 3)
-        expectEqual(cluster.image.undoConfiguration(of: copy).copyOf, Cluster.id(1))
+        expectEqual(UndoPolicy(cluster.image).undoConfiguration(of: copy).copyOf, Cluster.id(1))
         setDefault("log.cleanup.policy", "compact")
         expectEqual(acts, [1])
         try checkReplay()
         undo(1, as: "before")
         for name in ["t", "before"] {
             let topic = try unwrap(cluster.image.topic(name))
-            expectNil(cluster.image.clusterConfiguration(of: topic).compaction)
+            expectNil(
+                TopicConfigurationResolver(cluster.image).clusterConfiguration(of: topic).compaction
+            )
         }
     }
 
@@ -257,7 +261,8 @@ struct UndoTests {
             configuration?.copies.first.flatMap { cluster.image.storedTopic($0) }
         )
         expectEqual(
-            cluster.image.clusterConfiguration(of: copy).retentionMilliseconds,
+            TopicConfigurationResolver(cluster.image).clusterConfiguration(of: copy)
+                .retentionMilliseconds,
             7 * Self.day
         )
     }

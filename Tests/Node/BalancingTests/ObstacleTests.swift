@@ -148,7 +148,7 @@ struct ObstacleTests {
         _ = try? cluster.controller.decide {
             try TopicManager.delete(ModelCluster.topicID, isRetry: false, in: &$0)
         }
-        expectEqual(cluster.image.keptTopics.count, 1)
+        expectEqual(KeptTopics(cluster.image).all.count, 1)
         expectEqual(cluster.targets, [[0], [1]])
         expectEqual(cluster.image.balancer.emptied, [0])
         // As an earlier release may have left it.

@@ -46,7 +46,7 @@ struct Mirrors {
         image.replay(.link(.mirror(topicID: Self.id(number), mirror)))
     }
 
-    var topics: [MirroredTopic] { image.topics(of: link) }
+    var topics: [MirroredTopic] { MirroredTopics(image).all(of: link) }
     var partitions: [TopicPartition] { topics.flatMap(\.partitions) }
 
     func reports(endingAt end: Offset) -> [TopicPartition: MirrorReport] {

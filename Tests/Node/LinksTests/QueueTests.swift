@@ -268,17 +268,17 @@ struct `Schemas on a mirror` {
 
     @Test mutating func `each event that may lose schemas has a name of its own`() {
         site.image.replay(.topic(id: Mirrors.id(4), name: SchemasTopic.name))
-        #expect(site.image.schemaLosses.isEmpty)
+        #expect(SchemasTopic.losses(in: site.image).isEmpty)
         site.set(1, to: promoted(at: 5, isForced: true))
-        var names = site.image.schemaLosses
+        var names = SchemasTopic.losses(in: site.image)
         site.set(4, to: promoted(at: 6, isForced: false))
         expectTrue(names.count == 1)
-        expectTrue(site.image.schemaLosses.isEmpty)
+        expectTrue(SchemasTopic.losses(in: site.image).isEmpty)
         site.set(4, to: promoted(at: 7, isForced: true))
         site.image.replay(.recovery(.schemasElection(epoch: 7)))
         for _ in 1...2 {
-            site.image.recover(survivors: [:], sources: [:], epoch: 100)
-            names += site.image.schemaLosses
+            MajorityRecovery.recover(&site.image, survivors: [:], sources: [:], epoch: 100)
+            names += SchemasTopic.losses(in: site.image)
         }
         expectEqual(Set(names).count, 5)
     }

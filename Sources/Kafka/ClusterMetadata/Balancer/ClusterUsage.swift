@@ -20,8 +20,8 @@ package struct ClusterUsage: Sendable {
         ReplicaPlacement(
             image.brokers.map { broker in
                 var load = loads[broker.id] ?? .init()
-                load.replicas = image.loads[broker.id]?.replicas ?? 0
-                load.preferred = image.loads[broker.id]?.preferred ?? 0
+                load.replicas = image.topics.loads[broker.id]?.replicas ?? 0
+                load.preferred = image.topics.loads[broker.id]?.preferred ?? 0
                 var node = node(broker, in: image)
                 if excluded.contains(broker.id) { node.state = .draining }
                 return (node, load)
@@ -41,7 +41,7 @@ package struct ClusterUsage: Sendable {
         ReplicaLayout.Node(
             id: broker.id,
             rack: broker.rack,
-            state: image.isCordoned(broker.id) ? .draining : state(of: broker),
+            state: image.entityConfigs.isCordoned(broker.id) ? .draining : state(of: broker),
             disk: disks[broker.id]
         )
     }
@@ -66,14 +66,16 @@ extension MetadataDraft {
         seed: UInt64
     ) throws(MetadataError) -> [[NodeID]] {
         // Until a broker has registered, this node is the only one.
-        let candidates = image.brokers.isEmpty ? 1 : image.brokers.count(where: image.takesReplicas)
+        let candidates =
+            image.brokers.isEmpty
+            ? 1 : image.brokers.count(where: PlacementRules(image).takesReplicas)
         guard replicationFactor >= 1, replicationFactor <= candidates else {
             throw .init(
                 .invalidReplicationFactor,
                 "replication factor \(replicationFactor), but"
                     + " \(candidates == 1 ? "there is one broker" : "there are \(candidates) brokers")"
                     + (image.brokers.contains(where: \.isDraining) ? " not draining" : "")
-                    + (image.brokers.contains { image.isCordoned($0.id) }
+                    + (image.brokers.contains { image.entityConfigs.isCordoned($0.id) }
                         ? " without \(Cordon.key.name)" : "")
             )
         }

@@ -39,8 +39,8 @@ enum ActManager {
 
     /// Hides a deleted topic from clients, or removes it at once if nothing of it is kept.
     static func remove(_ topic: MetadataImage.Topic, in draft: inout MetadataDraft) {
-        guard draft.image.reasonToKeepNothing(of: topic) == nil else {
-            let hasOptedOut = draft.image.undoRetention > 0 && !topic.isInternal
+        guard UndoPolicy(draft.image).reasonToKeepNothing(of: topic) == nil else {
+            let hasOptedOut = UndoPolicy(draft.image).retention > 0 && !topic.isInternal
             for act in draft.image.undo.acts(of: topic.id) {
                 finalize(act, hasOptedOut ? .optedOut : .expired, in: &draft)
             }
@@ -60,7 +60,7 @@ enum ActManager {
         guard let topic = draft.image.topic(topicID) else {
             throw .init(.unknownTopicOrPartition, "there is no topic with the id \(topicID)")
         }
-        guard draft.image.reasonToKeepNothing(of: topic) == nil else { return 0 }
+        guard UndoPolicy(draft.image).reasonToKeepNothing(of: topic) == nil else { return 0 }
         guard var act = mergeableAct(of: topicID, on: node, isMirror: isMirror, in: draft) else {
             let id = draft.image.undo.nextID
             add(isMirror ? .mirrorStart : .recordDeletion(nodes: [node]), on: topic, in: &draft)
@@ -88,7 +88,7 @@ enum ActManager {
         let acts = draft.image.undo.acts(of: topicID).filter(\.movesStart)
         guard let last = acts.last, last.state == .kept else { return nil }
         let age = Milliseconds(draft.origin.time.rawValue &- last.time.rawValue)
-        let isInSpan = age < draft.image.undoRetention / mergedSpans
+        let isInSpan = age < UndoPolicy(draft.image).retention / mergedSpans
         let isMerged = acts.count >= unmergedDeletions && isInSpan && mayJoin(last, in: draft)
         let mayBeSameRequest = age < requestSpan && last.principal == draft.origin.principal
         switch last.kind {
@@ -111,7 +111,7 @@ enum ActManager {
 
     /// Adds the acts for each ``Reduction`` that the draft makes.
     static func recordReducedRetention(since before: MetadataImage, in draft: inout MetadataDraft) {
-        guard draft.image.undoRetention > 0, before.featureLevel >= .level4 else { return }
+        guard UndoPolicy(draft.image).retention > 0, before.featureLevel >= .level4 else { return }
         for reduction in Reduction.all(by: draft.records, from: before, to: draft.image)
         where reduction.movesStart || reduction.beginsCompaction {
             guard reduction.reasonToKeepNothing(in: draft.image) != nil else {
@@ -132,8 +132,8 @@ enum ActManager {
         in draft: inout MetadataDraft
     ) {
         let (old, new, id) = (reduction.old, reduction.new, reduction.new.id)
-        let was = before.clusterLookup(old.configs)
-        let now = draft.image.clusterLookup(new.configs)
+        let was = TopicConfigurationResolver(before).clusterLookup(old.configs)
+        let now = TopicConfigurationResolver(draft.image).clusterLookup(new.configs)
         func previous(_ key: String, in lookup: ConfigurationLookup) -> UndoAct.PreviousValue {
             .init(key: key, value: lookup.value(of: .known(key)), wasSet: old.configs[key] != nil)
         }
@@ -146,7 +146,7 @@ enum ActManager {
             }
             if endsTiering {
                 // The nodes' own settings may be what had tiered the topic.
-                let own = before.clusterLookup(
+                let own = TopicConfigurationResolver(before).clusterLookup(
                     old.configs,
                     staticBroker: draft.settings.brokerConfigs
                 )
@@ -164,7 +164,7 @@ enum ActManager {
         add(.compaction(previous: all, copy: copy), on: new, in: &draft)
         var configs = old.configs
         for previous in all { configs[previous.key] = previous.value }
-        if let kept = before.undoConfiguration(of: old).retention {
+        if let kept = UndoPolicy(before).undoConfiguration(of: old).retention {
             configs["retention.ms"] = "\(kept.milliseconds)"
             configs["retention.bytes"] = "\(kept.bytes)"
         }
@@ -186,8 +186,15 @@ enum ActManager {
         let keys = configs.keys.sorted()
             .filter { $0 != SchemasTopic.key && !$0.hasPrefix(TableSettings.keyPrefix) }
         draft.add(
-            [draft.image.topicRecord(id: id, name: name, directoryFor: source.name)]
-                + draft.image.partitionRecords(placement, of: id, from: 0)
+            [
+                TopicManager.topicRecord(
+                    id: id,
+                    name: name,
+                    directoryFor: source.name,
+                    in: draft.image
+                )
+            ]
+                + TopicManager.partitionRecords(placement, of: id, from: 0, in: draft.image)
                 + keys.map { .topicConfig(topicID: id, key: $0, value: configs[$0]) }
         )
     }
@@ -217,7 +224,10 @@ enum ActManager {
         isPurged: Bool,
         in draft: inout MetadataDraft
     ) {
-        let isTiered = draft.image.mayHaveObjects(id, staticBroker: draft.settings.brokerConfigs)
+        let isTiered = TieringEndRules(draft.image).mayHaveObjects(
+            id,
+            staticBroker: draft.settings.brokerConfigs
+        )
         draft.add([.removeTopic(id: id)])
         guard draft.image.featureLevel >= .level5 else { return }
         let place: TopicRemains.Place = isPurged ? .purged : isTiered ? .disksAndBucket : .disks
@@ -236,7 +246,11 @@ enum ActManager {
             throw .init(.policyViolation, "too many purges are waiting; see chronik undo list")
         }
         let first = draft.image.undo.nextID
-        for act in draft.image.acts(erasing: targets, named: name, at: draft.origin.time) {
+        for act in RemovedTopics(draft.image).acts(
+            erasing: targets,
+            named: name,
+            at: draft.origin.time
+        ) {
             draft.add([.undo(.act(act))])
             guard var remains = draft.image.undo.remains[act.topicID] else { continue }
             remains.place = .purged

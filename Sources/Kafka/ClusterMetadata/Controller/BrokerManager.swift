@@ -32,7 +32,10 @@ package enum BrokerManager {
                     + " \(broker.incarnation): all three are required"
             )
         }
-        guard !draft.image.removedNodes.contains(where: { $0.directoryID == broker.directoryID })
+        guard
+            !draft.image.registry.removedNodes.contains(where: {
+                $0.directoryID == broker.directoryID
+            })
         else {
             throw .init(
                 .invalidRegistration,
@@ -57,7 +60,7 @@ package enum BrokerManager {
                     + " \(broker.directoryID): one is a copy of the other"
             )
         }
-        let epoch = draft.image.nextBrokerEpoch
+        let epoch = draft.image.registry.nextBrokerEpoch
         draft.add([.brokerRegistration(broker, epoch: epoch)])
         return epoch
     }
@@ -102,7 +105,7 @@ package enum BrokerManager {
         in draft: inout MetadataDraft
     ) throws(MetadataError) {
         try draft.image.require(.level2, for: "a named listener")
-        let known = try draft.image.registeredBroker(given.id, epoch: given.epoch)
+        let known = try draft.image.registry.registeredBroker(given.id, epoch: given.epoch)
         if known.registeredListeners != given.listeners { draft.add([.brokerListeners(given)]) }
     }
 
@@ -112,7 +115,7 @@ package enum BrokerManager {
         directoryID: KafkaUUID,
         in draft: inout MetadataDraft
     ) throws(MetadataError) {
-        let known = try draft.image.registeredBroker(id)
+        let known = try draft.image.registry.registeredBroker(id)
         guard known.registration.directoryID == directoryID else {
             throw .init(
                 .invalidRequest,
@@ -155,7 +158,7 @@ package enum BrokerManager {
         epoch: BrokerEpoch,
         in draft: inout MetadataDraft
     ) throws(MetadataError) {
-        let broker = try draft.image.registeredBroker(id, epoch: epoch)
+        let broker = try draft.image.registry.registeredBroker(id, epoch: epoch)
         if !broker.isStopping { draft.add([broker.state(isStopping: true)]) }
     }
 
@@ -166,9 +169,9 @@ package enum BrokerManager {
         to status: BrokerStatus,
         in draft: inout MetadataDraft
     ) throws(MetadataError) {
-        let known = try draft.image.registeredBroker(id)
+        let known = try draft.image.registry.registeredBroker(id)
         if known.status == status { return }
-        try draft.image.checkCanDrain()
+        try PlacementRules(draft.image).checkCanDrain()
         guard known.status != .leaving else {
             throw .init(.invalidRequest, "node \(id) is being removed, which cannot be undone")
         }
@@ -183,7 +186,7 @@ package enum BrokerManager {
             guard known.status == .draining else {
                 throw .init(.invalidRequest, "node \(id) is alive; drain it before it is removed")
             }
-            try draft.image.checkWithoutReplicas(id)
+            try PlacementRules(draft.image).checkWithoutReplicas(id)
             let voters = others.filter { $0.status != .leaving && !$0.mayBeReplaced }
             guard voters.count(where: \.isUsable) > voters.count / 2 else {
                 throw .init(
@@ -199,7 +202,7 @@ package enum BrokerManager {
     /// Unregisters the leaving brokers that are no longer members of the metadata's group.
     package static func finishRemovals(members: GroupMembers, in draft: inout MetadataDraft) {
         let gone = draft.image.brokers.filter { $0.status == .leaving && !members.contains($0.id) }
-        draft.add(gone.flatMap(draft.image.removal))
+        draft.add(gone.flatMap { removal(of: $0, in: draft.image) })
     }
 
     /// Removes a broker that is down and has no replicas.
@@ -209,15 +212,24 @@ package enum BrokerManager {
         in draft: inout MetadataDraft
     ) throws(MetadataError) {
         if isRetry && draft.image.broker(id) == nil { return }
-        let known = try draft.image.registeredBroker(id)
+        let known = try draft.image.registry.registeredBroker(id)
         guard known.isFenced else {
             throw .init(
                 .invalidRequest,
                 "broker \(id) is alive at \(known.registration.raft); stop it before it is removed"
             )
         }
-        try draft.image.checkWithoutReplicas(id)
-        draft.add(draft.image.removal(of: known))
+        try PlacementRules(draft.image).checkWithoutReplicas(id)
+        draft.add(Self.removal(of: known, in: draft.image))
+    }
+
+    private static func removal(
+        of broker: MetadataImage.Broker,
+        in image: MetadataImage
+    ) -> [MetadataRecord] {
+        let removed = RemovedNode(id: broker.id, directoryID: broker.registration.directoryID)
+        return [.removeBroker(id: broker.id, epoch: broker.epoch)]
+            + (image.featureLevel >= .level2 ? [.removedNode(removed)] : [])
     }
 }
 
@@ -232,39 +244,6 @@ extension MetadataError {
             true
         default: false
         }
-    }
-}
-
-extension MetadataImage {
-    /// Throws unless the broker is registered, and with `epoch` if one is given.
-    func registeredBroker(_ id: NodeID, epoch: BrokerEpoch? = nil) throws(MetadataError) -> Broker {
-        guard let broker = broker(id) else {
-            throw .init(.brokerIdNotRegistered, "no broker \(id) is registered")
-        }
-        guard epoch == nil || epoch == broker.epoch else {
-            throw .init(
-                .staleBrokerEpoch,
-                "broker \(id) registered with epoch \(broker.epoch), not \(epoch ?? -1)"
-            )
-        }
-        return broker
-    }
-
-    /// Throws an error with the number of replicas if the broker has any.
-    package func checkWithoutReplicas(_ id: NodeID) throws(MetadataError) {
-        #if CHRONIK_PLANT
-        if PlantedMistake.inForce == .removedWithReplicas { return }
-        #endif
-        let replicas = loads[id]?.replicas ?? 0
-        guard replicas > 0 else { return }
-        let live = replicas - keptReplicaCount(on: id)
-        throw .init(
-            .invalidRequest,
-            live > 0
-                ? "node \(id) has replicas of \(live) partitions; reassign these partitions first"
-                : "node \(id) has \(replicas) replicas that are kept for undo; they move while it"
-                    + " drains, or go with `chronik undo purge`"
-        )
     }
 }
 

@@ -157,11 +157,3 @@ package enum BucketManager {
         draft.add([.restore(restore)] + fork.records)
     }
 }
-
-extension MetadataImage {
-    /// The configurations of brokers and groups, the links and the tables, for a restore.
-    package var configRecords: [MetadataRecord] {
-        entityConfigs.defaultRecords { _ in true } + entityConfigs.entityRecords
-            + links.records.map { .link($0) } + restoredTables.map { .table($0) }
-    }
-}

@@ -37,7 +37,7 @@ package enum ConfigurationManager {
             records.append(.topicConfig(topicID: topic.id, key: key, value: value))
         }
         try validator.checkTopic(name, from: topic.configs, to: configs)
-        try draft.image.checkTieringEnd(
+        try TieringEndRules(draft.image).checkTieringEnd(
             of: topic,
             by: configs,
             staticBroker: draft.settings.brokerConfigs
@@ -184,7 +184,7 @@ package enum ConfigurationManager {
             .apply(changes, to: &configs, badValue: .invalidRequest, Subscription.key)
         guard !changed.isEmpty else { return [] }
         _ = try Subscription(configs)
-        guard !isNew || draft.image.clientMetricsConfigs.count < Subscription.maxCount else {
+        guard !isNew || draft.image.entityConfigs.clientMetrics.count < Subscription.maxCount else {
             throw .init(
                 .policyViolation,
                 "a cluster has at most \(Subscription.maxCount) client metrics subscriptions;"

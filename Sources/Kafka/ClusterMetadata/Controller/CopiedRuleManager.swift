@@ -23,7 +23,7 @@ enum CopiedRuleManager {
             return draft.add([.security(rule)] + (isLast ? [] : [mark]))
         case .credential(let user, _):
             guard owner == linkID || draft.image.users.credentials(of: user).isEmpty,
-                !draft.image.isReserved(user: user)
+                !CopiedRules.isReserved(user: user, in: draft.image)
             else { throw .init(.policyViolation, "user \(user.quotedInput) is not the link's") }
             guard stored != rule else { return }
         case .acl, .quota, .bootstrapMark:
@@ -43,7 +43,10 @@ enum CopiedRuleManager {
     ) throws(MetadataError) {
         try draft.image.require(.level4, for: "adopting rules")
         let mark = try mark(of: rule, for: linkID, in: draft.image)
-        if case .credential(let user, _) = rule, draft.image.isReserved(user: user) { return }
+        if case .credential(let user, _) = rule, CopiedRules.isReserved(user: user, in: draft.image)
+        {
+            return
+        }
         let isOwn = draft.image.links.copiedRules.owner(of: rule) == nil
         if isOwn && draft.image.security.stored(for: rule) == rule { draft.add([mark]) }
     }
@@ -54,7 +57,7 @@ enum CopiedRuleManager {
         for linkID: KafkaUUID,
         in image: MetadataImage
     ) throws(MetadataError) -> MetadataRecord {
-        let link = try image.existingLink(linkID)
+        let link = try image.links.existingLink(linkID)
         guard link.state == .active, let removal = CopiedRules.removal(of: rule) else {
             throw .init(.invalidRequest, "only an active link follows, and never a super user")
         }
@@ -62,14 +65,5 @@ enum CopiedRuleManager {
             throw .init(.invalidRequest, "link '\(link.name)' copies no users")
         }
         return .link(.copied(linkID: linkID, removal))
-    }
-}
-
-extension MetadataImage {
-    /// Whether the name has rights here without any ACL, so that no link may set its password.
-    package func isReserved(user name: String) -> Bool {
-        let principal = Principal(user: name)
-        return principal == .anonymous || name == AclBinding.wildcard
-            || users.wasBootstrapped(name) || policies.hasSuperUser(principal)
     }
 }

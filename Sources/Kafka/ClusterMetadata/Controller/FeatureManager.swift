@@ -6,7 +6,9 @@ import Platform
 package enum FeatureManager {
     /// Raises the feature level if a higher one is due; see `MetadataImage.dueFeatureLevel`.
     package static func finalizeLevel(running: [NodeID: UInt64], in draft: inout MetadataDraft) {
-        guard let level = draft.image.dueFeatureLevel(running: running) else { return }
+        guard let level = FeatureLevelRules(draft.image).dueFeatureLevel(running: running) else {
+            return
+        }
         let beginsSaving = draft.image.featureLevel < .level5 && level >= .level5
         draft.add([.featureLevel(level)])
         guard beginsSaving else { return }
@@ -50,34 +52,6 @@ package enum FeatureManager {
                     + " feature.level.max, or choose another node.id"
             )
         }
-    }
-}
-
-extension MetadataImage {
-    /// Throws `INVALID_REQUEST`, naming `subject`, unless `level` is finalized.
-    package func require(_ level: FeatureLevel, for subject: String) throws(MetadataError) {
-        guard featureLevel < level else { return }
-        throw .init(.invalidRequest, subject, needs: level, at: featureLevel)
-    }
-
-    /// The highest level that every node supports, if that is above the finalized one.
-    ///
-    /// `running` has the incarnation of the leader and of each node whose heartbeats arrive,
-    /// registered or not. A registered node that is not among them holds the level back, because it
-    /// may be in the middle of a rollback to an older release.
-    package func dueFeatureLevel(running: [NodeID: UInt64]) -> FeatureLevel? {
-        let levels = running.values.map { NodeIncarnation.supportedLevel(of: $0) }
-        #if CHRONIK_PLANT
-        if PlantedMistake.inForce == .levelFinalizedEarly {
-            return levels.max().flatMap { $0 > featureLevel ? $0 : nil }
-        }
-        #endif
-        let isEveryNodeRunning = brokers.allSatisfy { broker in
-            running[broker.id].map(NodeIncarnation.id(of:)) == broker.registration.incarnation
-        }
-        guard !brokers.isEmpty, isEveryNodeRunning, let level = levels.min(), level > featureLevel
-        else { return nil }
-        return level
     }
 }
 

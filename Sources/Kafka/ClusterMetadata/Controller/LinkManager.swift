@@ -64,7 +64,7 @@ enum LinkManager {
         in draft: inout MetadataDraft
     ) throws(MetadataError) {
         try check(new, in: draft.image)
-        let current = try draft.image.existingLink(old.id)
+        let current = try draft.image.links.existingLink(old.id)
         guard current != new else { return }
         guard current == old, new.id == old.id, new.name == old.name,
             new.sourceClusterID == old.sourceClusterID
@@ -93,7 +93,7 @@ enum LinkManager {
         in draft: inout MetadataDraft
     ) throws(MetadataError) {
         try draft.image.require(.level4, for: "remembering a source's brokers")
-        var current = try draft.image.existingLink(known.id)
+        var current = try draft.image.links.existingLink(known.id)
         guard current.connects(like: known) else {
             throw .init(.invalidUpdateVersion, "link '\(current.name)' has just changed; try again")
         }
@@ -105,7 +105,7 @@ enum LinkManager {
     private static func delete(_ id: KafkaUUID, in draft: inout MetadataDraft) throws(MetadataError)
     {
         guard let link = draft.image.links[id] else { return }
-        let mirrors = draft.image.topics(of: link).filter(\.mirror.isReadOnly)
+        let mirrors = MirroredTopics(draft.image).all(of: link).filter(\.mirror.isReadOnly)
         if let first = mirrors.first {
             throw .init(
                 .invalidRequest,
@@ -139,15 +139,6 @@ enum LinkManager {
         guard case .link(var link) = saved, link.state == .active else { return saved }
         link.state = .paused
         return .link(link)
-    }
-}
-
-extension MetadataImage {
-    func existingLink(_ id: KafkaUUID) throws(MetadataError) -> ClusterLink {
-        guard let link = links[id] else {
-            throw .init(.resourceNotFound, "the link has been deleted")
-        }
-        return link
     }
 }
 

@@ -12,8 +12,8 @@ enum MirrorManager {
         to linkID: KafkaUUID,
         in draft: inout MetadataDraft
     ) throws(MetadataError) {
-        let (link, asked) = (try draft.image.existingLink(linkID), new.topic)
-        guard draft.image.mirrored(asked.id) == nil else { return }
+        let (link, asked) = (try draft.image.links.existingLink(linkID), new.topic)
+        guard MirroredTopics(draft.image).topic(asked.id) == nil else { return }
         guard link.state == .active, InternalTopic(rawValue: asked.name) == nil,
             draft.image.topic(asked.id) == nil,
             !draft.image.links.hasReleased(asked.name, from: link)
@@ -24,10 +24,10 @@ enum MirrorManager {
             )
         }
         var fork = draft.fork()
-        let outdated = new.replacing.flatMap(draft.image.mirrored)
+        let outdated = new.replacing.flatMap(MirroredTopics(draft.image).topic)
             .flatMap { $0.mirror.state == .mirroring && $0.link.id == linkID ? $0 : nil }
         if let outdated {
-            if let obstacle = draft.image.obstacle(toReplacing: outdated) {
+            if let obstacle = MirroredTopics(draft.image).obstacle(toReplacing: outdated) {
                 throw .init(.policyViolation, obstacle)
             }
             try TopicManager.delete(outdated.topic, in: &fork)
@@ -66,7 +66,7 @@ enum MirrorManager {
         _ id: KafkaUUID,
         in draft: inout MetadataDraft
     ) throws(MetadataError) {
-        guard let old = draft.image.mirrored(id),
+        guard let old = MirroredTopics(draft.image).topic(id),
             case .rejoining(_, _, mayMoveAside: true) = old.mirror.state
         else { throw .init(.invalidRequest, "only a rejoining topic is moved aside, on request") }
         guard !draft.image.policies.cluster.has(.noTopicDeletion) else {
@@ -89,7 +89,7 @@ enum MirrorManager {
         in draft: inout MetadataDraft
     ) throws(MetadataError) {
         guard let topic = draft.image.topic(growth.topic),
-            draft.image.mirrored(topic.id)?.isFetched == true
+            MirroredTopics(draft.image).topic(topic.id)?.isFetched == true
         else { throw .init(.invalidRequest, "\(growth.topic.quotedInput) is not being mirrored") }
         guard topic.partitions.count < growth.count else { return }
         try TopicManager.addPartitions(to: topic.name, count: growth.count, in: &draft)
@@ -100,13 +100,13 @@ enum MirrorManager {
         to linkID: KafkaUUID,
         in draft: inout MetadataDraft
     ) throws(MetadataError) {
-        _ = try draft.image.existingLink(linkID)
+        _ = try draft.image.links.existingLink(linkID)
         var records: [MetadataRecord] = []
         for asked in topics {
             guard let topic = draft.image.topic(asked.topicID), !topic.isInternal else {
                 throw .init(.unknownTopicId, "there is no topic with the id \(asked.topicID)")
             }
-            if let known = draft.image.mirrored(topic.id), known.mirror.isReadOnly {
+            if let known = MirroredTopics(draft.image).topic(topic.id), known.mirror.isReadOnly {
                 guard known.link.id == linkID, known.mirror.sourceTopicID == asked.sourceTopicID,
                     known.mirror.wasPrimary
                 else {
@@ -142,7 +142,7 @@ enum MirrorManager {
         var records: [MetadataRecord] = []
         var promotedIn: Set<KafkaUUID> = []
         for step in steps {
-            guard let known = draft.image.mirrored(step.topicID) else {
+            guard let known = MirroredTopics(draft.image).topic(step.topicID) else {
                 throw .init(.unknownTopicId, "no link has a topic with the id \(step.topicID)")
             }
             var mirror = known.mirror
@@ -161,7 +161,7 @@ enum MirrorManager {
         // A link ends with its last mirror, so that it does not follow a source that comes back.
         let ended = draft.image.links.all.filter { link in
             promotedIn.contains(link.id)
-                && !draft.image.topics(of: link).contains(where: \.mirror.isReadOnly)
+                && !MirroredTopics(draft.image).all(of: link).contains(where: \.mirror.isReadOnly)
         }
         for var link in ended {
             link.state = .promoted
@@ -178,7 +178,7 @@ enum MirrorManager {
         in draft: inout MetadataDraft
     ) throws(MetadataError) {
         try draft.image.require(.level4, for: "accepting a difference")
-        _ = try draft.image.existingLink(linkID)
+        _ = try draft.image.links.existingLink(linkID)
         // A repeated command must not replace terms that have been decided since.
         guard try transition(steps, in: &draft) else { return }
         draft.add([.link(.terms(linkID: linkID, terms))])
@@ -191,19 +191,21 @@ enum MirrorManager {
         in draft: inout MetadataDraft
     ) throws(MetadataError) {
         try draft.image.require(.level4, for: "mirroring a promoted topic again")
-        let link = try draft.image.existingLink(linkID)
+        let link = try draft.image.links.existingLink(linkID)
         let released = topics.filter { draft.image.links.hasReleased($0, from: link) }
         draft.add(released.map { .link(.reclaimed(linkID: linkID, topic: $0)) })
     }
 
     static func fail(_ id: KafkaUUID, _ failure: TopicFailure, in draft: inout MetadataDraft) {
-        guard let known = draft.image.mirrored(id), !known.mirror.isCommitted else { return }
+        guard let known = MirroredTopics(draft.image).topic(id), !known.mirror.isCommitted else {
+            return
+        }
         var mirror = known.mirror
         // The first reason is kept, because it names the cause.
         if case .failed = mirror.state { return }
         // Topics that share transactions are promoted together or not at all.
         if case .promoting = mirror.state {
-            for other in draft.image.topics(of: known.link)
+            for other in MirroredTopics(draft.image).all(of: known.link)
             where other.mirror.state == mirror.state && other.topic.id != id {
                 var cancelled = other.mirror
                 cancelled.state = .mirroring
@@ -212,16 +214,6 @@ enum MirrorManager {
         }
         mirror.state = .failed(failure.stored(at: draft.image.featureLevel))
         draft.add([.link(.mirror(topicID: id, mirror))])
-    }
-}
-
-extension MetadataImage {
-    /// Why a link may not delete this mirror in order to copy it anew.
-    package func obstacle(toReplacing old: MirroredTopic) -> String? {
-        if featureLevel < .level5 { return "that needs feature level 5" }
-        if old.topic.holdsSchemas { return "the schema registry reads it" }
-        if policies.cluster.has(.noTopicDeletion) { return "topic deletion is disabled" }
-        return reasonToKeepNothing(of: old.topic).map { "that could not be undone: \($0)" }
     }
 }
 

@@ -15,7 +15,7 @@ enum PolicyManager {
             throw .init(.staleBrokerEpoch, "node \(node) has registered again since")
         }
         draft.add([.policy(.node(node, policy))])
-        let due = draft.image.duePolicy(members: members)
+        let due = ClusterPolicy.due(members: members, in: draft.image)
         if due != draft.image.policies.cluster { draft.add([.policy(.cluster(due))]) }
     }
 

@@ -15,7 +15,7 @@ package enum ProducerIDManager {
         epoch: BrokerEpoch,
         in draft: inout MetadataDraft
     ) throws(MetadataError) -> Range<Int64> {
-        _ = try draft.image.registeredBroker(broker, epoch: epoch)
+        _ = try draft.image.registry.registeredBroker(broker, epoch: epoch)
         guard draft.image.nextProducerID <= Int64.max - blockSize else {
             throw .init(.unknownServerError, "no producer ids are left")
         }

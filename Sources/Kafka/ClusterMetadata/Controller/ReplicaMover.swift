@@ -40,8 +40,8 @@ package enum ReplicaMover {
     ///
     /// A partition gets fewer replicas if too few nodes stay.
     package static func moveKeptReplicas(in draft: inout MetadataDraft) {
-        let open = draft.image.brokers.filter(draft.image.takesReplicas).map(\.id)
-        let partitions = draft.image.keptTopics.flatMap(\.partitions)
+        let open = draft.image.brokers.filter(PlacementRules(draft.image).takesReplicas).map(\.id)
+        let partitions = KeptTopics(draft.image).all.flatMap(\.partitions)
         var left = maxMoves - partitions.count { $0.assignment.isReassigning }
         for partition in partitions {
             let old = partition.assignment

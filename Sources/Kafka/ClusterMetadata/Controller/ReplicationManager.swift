@@ -31,9 +31,9 @@ package enum ReplicationManager {
         let partition = topic.partitions[Int(index)]
         let old = partition.assignment
         if let target = asked.replicas {
-            try draft.image.checkReplicas(target, nodeID: draft.settings.nodeID)
+            try draft.image.registry.checkReplicas(target, nodeID: draft.settings.nodeID)
             let added = target.filter { !old.replicas.contains($0) }
-            try draft.image.checkTakeReplicas(added)
+            try PlacementRules(draft.image).checkTakeReplicas(added)
             if let failed = added.first(where: draft.settings.usage.failedDisks.contains) {
                 throw .init(
                     .invalidReplicaAssignment,
@@ -141,7 +141,7 @@ package enum ReplicationManager {
         guard let target = asked.replicas, let topic = image.topic(asked.topic),
             topic.partitions.indices.contains(Int(asked.partition))
         else { return }
-        try image.checkReplicas(target, nodeID: nodeID)
+        try image.registry.checkReplicas(target, nodeID: nodeID)
         let current = topic.partitions[Int(asked.partition)].assignment.target.count
         guard target.count != current else { return }
         throw .init(
@@ -185,7 +185,7 @@ package enum ReplicationManager {
         epoch: BrokerEpoch,
         in draft: inout MetadataDraft
     ) throws(MetadataError) {
-        _ = try draft.image.registeredBroker(broker, epoch: epoch)
+        _ = try draft.image.registry.registeredBroker(broker, epoch: epoch)
         let changes = reports.compactMap { report -> GroupLeadership? in
             guard report.leadership.leader == broker,
                 let partition = draft.image.partition(ofGroup: report.groupID)
@@ -208,7 +208,7 @@ package enum ReplicationManager {
         _ command: SurvivorCommand,
         in draft: inout MetadataDraft
     ) throws(MetadataError) {
-        try draft.image.checkCanElectSurvivors()
+        try SurvivorElection.checkCanElectSurvivors(in: draft.image)
         switch command {
         case .elect(let groupID, let node, let epoch, let revision, let isUnclean):
             var next = try partition(ofGroup: groupID, in: draft.image).assignment
@@ -255,27 +255,5 @@ package enum ReplicationManager {
             throw .init(.unknownTopicOrPartition, "no partition has group \(groupID)")
         }
         return partition
-    }
-}
-
-extension MetadataImage {
-    /// Checks the replicas that a request names; until a broker registers, `nodeID` is the only one.
-    func checkReplicas(_ replicas: [NodeID], nodeID: NodeID) throws(MetadataError) {
-        guard !replicas.isEmpty else {
-            throw .init(.invalidReplicaAssignment, "a partition has at least one replica")
-        }
-        let known = brokers.isEmpty ? [nodeID] : brokers.map(\.id)
-        // A list longer than `known` fails within that many steps.
-        for (index, replica) in replicas.enumerated() {
-            guard known.contains(replica) else {
-                throw .init(
-                    .invalidReplicaAssignment,
-                    "no broker \(replica) is registered, only \(known)"
-                )
-            }
-            guard !replicas[..<index].contains(replica) else {
-                throw .init(.invalidReplicaAssignment, "the replicas name broker \(replica) twice")
-            }
-        }
     }
 }

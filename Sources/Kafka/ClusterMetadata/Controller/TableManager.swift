@@ -119,7 +119,7 @@ enum TableManager {
             previous = [.init(key: key, value: mode, wasSet: true)]
             draft.add([.topicConfig(topicID: topic.id, key: key, value: nil)])
         }
-        if draft.image.reasonToKeepNothing(of: topic) == nil {
+        if UndoPolicy(draft.image).reasonToKeepNothing(of: topic) == nil {
             ActManager.add(
                 .tableDeletion(previous: previous, folder: folder),
                 on: topic,

@@ -65,7 +65,7 @@ package enum TopicManager {
         let image = draft.image
         try TopicName.check(topic.name)
         // Kafka's metrics do not distinguish dots from underscores, so Kafka refuses such a pair.
-        if let other = image.topicConfusable(with: topic.name) {
+        if let other = image.topics.topicConfusable(with: topic.name) {
             throw .init(
                 .invalidTopicException,
                 "the name '\(topic.name)' differs from '\(other)' only in '.' and '_'"
@@ -76,8 +76,8 @@ package enum TopicManager {
             if existing.id == id && !validateOnly { return existing }
             throw .init(.topicAlreadyExists, "topic '\(topic.name)' already exists")
         }
-        try image.checkNotReserved(topic.name)
-        guard image.storedNames[id] == nil, !image.removedTopics.contains(id) else {
+        try image.undo.checkNotReserved(topic.name)
+        guard image.topics.storedNames[id] == nil, !image.topics.removed.contains(id) else {
             throw .init(.unknownTopicId, "the id \(id) belongs to a topic that has been deleted")
         }
         let configs = try ConfigurationValidator(draft).overrides(
@@ -89,8 +89,8 @@ package enum TopicManager {
         var fork = draft.fork()
         try ActManager.freePartitions(placement.count, in: &fork)
         fork.add(
-            [fork.image.topicRecord(id: id, name: topic.name, directoryFor: topic.name)]
-                + image.partitionRecords(placement, of: id, from: 0)
+            [Self.topicRecord(id: id, name: topic.name, directoryFor: topic.name, in: fork.image)]
+                + Self.partitionRecords(placement, of: id, from: 0, in: image)
                 + configs.keys.sorted().map {
                     .topicConfig(topicID: id, key: $0, value: configs[$0])
                 }
@@ -162,8 +162,8 @@ package enum TopicManager {
         count: Int,
         in draft: MetadataDraft
     ) throws(MetadataError) {
-        try draft.image.checkReplicas(replicas, nodeID: draft.settings.nodeID)
-        try draft.image.checkTakeReplicas(replicas)
+        try draft.image.registry.checkReplicas(replicas, nodeID: draft.settings.nodeID)
+        try PlacementRules(draft.image).checkTakeReplicas(replicas)
         guard replicas.count == count else {
             throw .init(
                 .invalidReplicaAssignment,
@@ -187,7 +187,7 @@ package enum TopicManager {
     ) throws(MetadataError) {
         guard let topic = draft.image.topic(id) else {
             let wasDeleted =
-                draft.image.removedTopics.contains(id) || draft.image.storedTopic(id) != nil
+                draft.image.topics.removed.contains(id) || draft.image.storedTopic(id) != nil
             if isRetry && wasDeleted { return }
             throw .init(.unknownTopicId, "there is no topic with the id \(id)")
         }
@@ -284,22 +284,25 @@ package enum TopicManager {
             )
         }
         if validateOnly { return }
-        fork.add(draft.image.partitionRecords(placement, of: topic.id, from: Int(old)))
+        fork.add(Self.partitionRecords(placement, of: topic.id, from: Int(old), in: draft.image))
         draft.merge(fork)
         // If an uncompacted copy cannot grow, the new partitions are not compacted until its act is final.
-        for id in draft.image.undoConfiguration(of: topic).copies
+        for id in UndoPolicy(draft.image).undoConfiguration(of: topic).copies
         where draft.image.storedTopic(id)?.partitions.count == Int(old)
             && draft.image.partitionCount + placement.count <= draft.settings.maxPartitions
         {
-            draft.add(draft.image.partitionRecords(placement, of: id, from: Int(old)))
+            draft.add(Self.partitionRecords(placement, of: id, from: Int(old), in: draft.image))
         }
     }
-}
 
-extension MetadataImage {
     /// The record that creates a topic; its directories get its name unless another topic's have it.
-    func topicRecord(id: KafkaUUID, name: String, directoryFor base: String) -> MetadataRecord {
-        guard name != base || storedTopic(inDirectory: name) != nil else {
+    static func topicRecord(
+        id: KafkaUUID,
+        name: String,
+        directoryFor base: String,
+        in image: MetadataImage
+    ) -> MetadataRecord {
+        guard name != base || image.topics.storedTopic(inDirectory: name) != nil else {
             return .topic(id: id, name: name)
         }
         // A file's name has at most 255 bytes.
@@ -307,16 +310,17 @@ extension MetadataImage {
     }
 
     /// The records that create partitions from index `first` on, with the next free group ids.
-    func partitionRecords(
+    static func partitionRecords(
         _ placement: [[NodeID]],
         of topicID: KafkaUUID,
-        from first: Int
+        from first: Int,
+        in image: MetadataImage
     ) -> [MetadataRecord] {
         placement.enumerated().map { offset, replicas in
             .partition(
                 topicID: topicID,
                 index: Int32(first + offset),
-                groupID: nextGroupID + UInt64(offset),
+                groupID: image.nextGroupID + UInt64(offset),
                 replicas: replicas
             )
         }

@@ -56,7 +56,10 @@ enum UndoManager {
         case .erase(let name, let targets):
             return .act(try ActManager.erase(targets, named: name, in: &draft))
         case .expire:
-            for act in draft.image.expiredActs(at: draft.origin.time, limit: maxExpiries) {
+            for act in UndoPolicy(draft.image).expiredActs(
+                at: draft.origin.time,
+                limit: maxExpiries
+            ) {
                 ActManager.finalize(act, .expired, in: &draft)
             }
         case .yield(let id):
@@ -89,7 +92,7 @@ enum UndoManager {
     ) throws(MetadataError) {
         let act = try act(id, in: draft.image)
         guard act.state != .undoing(name: name) else { return }
-        try draft.image.checkUndo(of: act, as: name, replacing: choices.replaced)
+        try UndoPolicy(draft.image).checkUndo(of: act, as: name, replacing: choices.replaced)
         if let other = name.flatMap({ draft.image.topic($0) }) {
             try TopicManager.delete(other, in: &draft)
         }
@@ -110,8 +113,8 @@ enum UndoManager {
         of act: UndoAct,
         in image: MetadataImage
     ) -> [MetadataRecord] {
-        let defaults = image.clusterLookup([:])
-        return image.values(restoredBy: act).map { previous in
+        let defaults = TopicConfigurationResolver(image).clusterLookup([:])
+        return UndoPolicy(image).values(restoredBy: act).map { previous in
             // A default that was pinned as the topic's own value could end its tiering again.
             let isDefault =
                 !previous.wasSet
@@ -138,7 +141,7 @@ enum UndoManager {
             each.state = .purging(since: draft.origin.time)
             each.wasTiered =
                 isTiered
-                || before.mayHaveObjects(
+                || TieringEndRules(before).mayHaveObjects(
                     each.holdingTopicID,
                     staticBroker: draft.settings.brokerConfigs
                 )
@@ -165,106 +168,5 @@ enum UndoManager {
             }
             draft.add(records)
         }
-    }
-}
-
-extension MetadataImage {
-    /// The previous values that an undo sets again; it never lowers a limit that was raised since.
-    package func values(restoredBy act: UndoAct) -> [UndoAct.PreviousValue] {
-        let configs = storedTopic(act.topicID)?.configs ?? [:]
-        let lookup = clusterLookup(configs)
-        return act.previousValues.filter { previous in
-            // Only a topic's own values end its tiering.
-            if DeletingKeys.tieringSwitches.contains(previous.key) {
-                return configs[previous.key] != (previous.wasSet ? previous.value : nil)
-            }
-            let current = lookup.value(of: .known(previous.key))
-            guard previous.isLimit else { return current != previous.value }
-            return !RetentionDefault.bytes.keepsAll(with: current, as: previous.value)
-        }
-    }
-
-    /// The expired acts, oldest first; with undo turned off, no clock is needed for that.
-    fileprivate func expiredActs(at time: ClusterTime, limit: Int) -> [UndoAct] {
-        let retention = undoRetention
-        return undo.byTime.entries.prefix(limit)
-            .prefix { retention == 0 || $0.key <= time.rawValue &- retention.rawValue }.compactMap {
-                undo[$0.id]
-            }
-    }
-
-    /// Whether the topic uploads, or its configuration shows that it once did.
-    package func mayHaveObjects(_ topicID: KafkaUUID, staticBroker: [String: String]) -> Bool {
-        guard let configs = storedTopic(topicID)?.configs else { return false }
-        return TopicTiering.deletesRemote(configs)
-            || brokers.contains {
-                ConfigurationLookup(topic: configs, on: $0.id, in: self, staticBroker: staticBroker)
-                    .value(of: TopicTiering.enableKey) == "true"
-            }
-    }
-
-    /// Throws an error that names the remedy if the undo cannot begin.
-    package func checkUndo(
-        of act: UndoAct,
-        as name: String?,
-        replacing replaced: KafkaUUID? = nil
-    ) throws(MetadataError) {
-        guard act.state == .kept else {
-            let state = act.isPurging ? "purged" : "being undone"
-            throw .init(.invalidRequest, "act \(act.id) is \(state); see chronik undo list")
-        }
-        guard act.kind == .topicDeletion || topic(act.topicID) != nil else {
-            throw .init(
-                .unknownTopicOrPartition,
-                "topic '\(act.topic)' has been deleted since; undo that first"
-            )
-        }
-        if act.deletedTable != nil, tables.live(of: act.topicID) != nil {
-            throw .init(
-                .topicAlreadyExists,
-                "topic '\(act.topic)' has a new table; delete that first, with chronik table delete"
-            )
-        }
-        guard let name else {
-            guard act.kind == .topicDeletion else { return }
-            throw .init(.invalidRequest, "restoring a deleted topic needs a topic name")
-        }
-        guard act.keptTopicID.flatMap({ storedTopic($0) }) != nil else {
-            throw .init(
-                .invalidRequest,
-                "act \(act.id) is undone in topic '\(act.topic)' itself; give no other name"
-            )
-        }
-        try TopicName.check(name)
-        guard InternalTopic(rawValue: name) == nil else {
-            throw .init(.invalidTopicException, "'\(name)' is an internal topic's name")
-        }
-        // The registry would adopt any topic of its name.
-        guard act.topic == SchemasTopic.name || name != SchemasTopic.name else {
-            throw .init(
-                .invalidTopicException,
-                "'\(name)' is the schema registry's; choose another"
-            )
-        }
-        if let other = topic(name), act.kind == .topicDeletion, featureLevel >= .level5 {
-            guard other.id == replaced else {
-                throw .init(
-                    .topicAlreadyExists,
-                    "topic '\(name)' exists; choose another name with --as, or take its place with --replace"
-                )
-            }
-            try checkReplaceable(other)
-        } else if let other = topic(name)?.name ?? topicConfusable(with: name) {
-            throw .init(
-                .topicAlreadyExists,
-                "topic '\(other)' exists; choose another name with --as, or delete that topic first"
-            )
-        }
-        try checkNotReserved(name)
-    }
-
-    func checkNotReserved(_ name: String) throws(MetadataError) {
-        guard let act = undo.reservation(of: name) else { return }
-        throw .init(.topicAlreadyExists, "the undo of act \(act) is restoring topic '\(name)'")
     }
 }

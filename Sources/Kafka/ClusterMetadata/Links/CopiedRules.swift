@@ -1,4 +1,5 @@
 import Bytes
+import KafkaProtocol
 import KafkaWire
 import Security
 
@@ -57,5 +58,12 @@ package struct CopiedRules: Sendable {
 
     mutating func forget(link: KafkaUUID) {
         for key in owners.keys where owners[key] == link { _ = owners.remove(key) }
+    }
+
+    /// Whether the name has rights here without any ACL, so that no link may set its password.
+    package static func isReserved(user name: String, in image: MetadataImage) -> Bool {
+        let principal = Principal(user: name)
+        return principal == .anonymous || name == AclBinding.wildcard
+            || image.users.wasBootstrapped(name) || image.policies.hasSuperUser(principal)
     }
 }

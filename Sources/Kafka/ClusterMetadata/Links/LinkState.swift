@@ -121,6 +121,13 @@ package struct LinkState: Sendable {
         let release = level < .level4 ? .unknown : mirror.release
         replay(.released(linkID: mirror.linkID, topic: topic.name, release))
     }
+
+    func existingLink(_ id: KafkaUUID) throws(MetadataError) -> ClusterLink {
+        guard let link = self[id] else {
+            throw .init(.resourceNotFound, "the link has been deleted")
+        }
+        return link
+    }
 }
 
 extension ClusterLink {
@@ -138,24 +145,6 @@ package struct MirroredTopic: Sendable {
     /// Whether its leaders fetch from the source.
     package var isFetched: Bool {
         [.mirroring, .draining].contains(mirror.replicaState(isLinkPaused: link.state == .paused))
-    }
-}
-
-extension MetadataImage {
-    /// `nil` for a topic of no link.
-    package func mirrored(_ topicID: KafkaUUID) -> MirroredTopic? {
-        guard let mirror = links.mirrors[topicID], let topic = topic(topicID),
-            let link = links[mirror.linkID]
-        else { return nil }
-        return MirroredTopic(topic: topic, mirror: mirror, link: link)
-    }
-
-    /// The link's topics, including the promoted ones, sorted by name.
-    package func topics(of link: ClusterLink) -> [MirroredTopic] {
-        let own = links.mirrors.keys.compactMap(mirrored).filter { $0.link.id == link.id }
-        // Sorts indices, because the elements are expensive to move.
-        let names = own.map(\.topic.name)
-        return own.indices.sorted { names[$0] < names[$1] }.map { own[$0] }
     }
 }
 

@@ -75,37 +75,3 @@ extension TopicTable {
         return table
     }
 }
-
-extension MetadataImage {
-    /// The topic whose table has this name; no two topics have the same.
-    package func topicOfTable(named name: String) -> Topic? {
-        let found = topic(name) ?? topicConfusable(with: name).flatMap { topic($0) }
-        return found.flatMap { TopicTable.name(ofTopic: $0.name) == name ? $0 : nil }
-    }
-
-    /// Whether the bucket may have tables that a restore or a recovery has taken out of the metadata.
-    package var mayHaveForgottenTables: Bool { restore != nil || recoveryCount > 0 }
-
-    /// The image with the tables as `earlier` has them, for a recovery point.
-    ///
-    /// The point's logs were captured after `earlier`, so no table is ahead of its log.
-    package func withTables(of earlier: MetadataImage) -> MetadataImage {
-        var image = self
-        for var table in tables.all where table.keepsRows {
-            guard let progress = earlier.tables[table.folder]?.progress else {
-                image.replay(.table(.remove(folder: table.folder)))
-                continue
-            }
-            table.progress = progress
-            image.replay(.table(.table(table)))
-        }
-        return image
-    }
-
-    /// The tables for a restored cluster, which has no acts, and none of the old data directories.
-    var restoredTables: [TableRecord] {
-        tables.all.filter { $0.node == nil }.map {
-            .table($0.state == .live && topic($0.topicID) != nil ? $0 : $0.erasing)
-        }
-    }
-}

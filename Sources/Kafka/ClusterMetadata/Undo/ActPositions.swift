@@ -47,11 +47,3 @@ package struct UndoChoices: Sendable, Equatable, BinaryCodable {
 
     package static let layout = Layout(Self.init, \.replaced, \.keepsPositions)
 }
-
-extension MetadataImage {
-    /// Throws unless an undo may delete this topic in order to take its name.
-    func checkReplaceable(_ topic: Topic) throws(MetadataError) {
-        guard !policies.cluster.has(.noTopicDeletion) else { throw .topicDeletionDisabled }
-        guard !topic.holdsSchemas else { throw .init(.invalidTopicException, SchemasTopic.refusal) }
-    }
-}

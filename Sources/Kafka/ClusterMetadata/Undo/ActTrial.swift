@@ -46,7 +46,7 @@ package struct ActTrial: Sendable {
         for case .undo(.end(let id, _)) in decision.records where before.undo[id] != nil {
             displaced.append(id)
         }
-        if after.undoRetention < before.undoRetention {
+        if UndoPolicy(after).retention < UndoPolicy(before).retention {
             displaced = before.undo.all.filter { $0.state == .kept }.map(\.id)
         }
         var recreated = MetadataDraft(on: after, settings: settings)
@@ -62,7 +62,8 @@ package struct ActTrial: Sendable {
             topics = before.tables[folder].flatMap { before.topic($0.topicID) }.map { [$0] } ?? []
         case .alterEntityConfigs(.group(let id), _, _):
             func hold(in image: MetadataImage) -> Milliseconds {
-                image.shareGroupConfiguration(id, staticBroker: [:]).retentionExtensionMs
+                GroupConfigurationResolver(image).shareGroupConfiguration(id, staticBroker: [:])
+                    .retentionExtensionMs
             }
             if hold(in: after) < hold(in: before) { shortenedQueues = [id] }
             topics = []
@@ -84,7 +85,7 @@ package struct ActTrial: Sendable {
             if deletion.acts.contains(where: { after.undo[$0.id] == nil }) {
                 deletion.whyFinal = UndoEnding.actLimit.earlyCause
             } else if deletion.acts.isEmpty {
-                deletion.whyFinal = after.reasonToKeepNothing(of: topic)
+                deletion.whyFinal = UndoPolicy(after).reasonToKeepNothing(of: topic)
             }
             if deletion.whyFinal == nil, !reductions.isEmpty {
                 deletion.whyFinal = reductions[index].reasonForIncompleteUndo(

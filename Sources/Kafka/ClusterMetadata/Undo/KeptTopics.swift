@@ -1,5 +1,6 @@
 import KafkaProtocol
 import KafkaWire
+import Platform
 
 extension MetadataImage.Topic {
     /// A partition's directory is named like a partition of ``directoryName``.
@@ -8,32 +9,30 @@ extension MetadataImage.Topic {
     }
 }
 
-extension MetadataImage {
+/// The topics that exist only for an undo, and how messages name them.
+package struct KeptTopics {
+    private let image: MetadataImage
+
+    package init(_ image: MetadataImage) { self.image = image }
+
     /// Sorted by name.
-    package var keptTopics: [Topic] {
-        undo.all.compactMap { $0.keptTopicID.flatMap { storedTopic($0) } }.filter(\.isKept)
-            .sorted { $0.name < $1.name }
+    package var all: [MetadataImage.Topic] {
+        image.undo.all.compactMap { $0.keptTopicID.flatMap { image.storedTopic($0) } }.filter(
+            \.isKept
+        )
+        .sorted { $0.name < $1.name }
     }
 
-    package func isKept(group: UInt64) -> Bool {
-        groups[group].map { Self.isKept($0.topic) } ?? false
-    }
-
-    /// The act for which a topic is kept.
-    package func act(keeping topic: Topic) -> UndoAct? {
-        undo.acts(of: copySources[topic.id] ?? topic.id).last { $0.keptTopicID == topic.id }
-    }
-
-    /// How a message names a kept topic, whose own name means nothing to an operator.
-    package func description(ofKept topic: Topic) -> String {
-        guard let act = act(keeping: topic) else { return "kept topic \(topic.name)" }
-        let kind = act.kind == .topicDeletion ? "deleted topic" : "uncompacted copy of"
-        return "\(kind) '\(act.topic)' (act \(act.id))"
+    /// The deleted topics that had this name, oldest first.
+    package func all(formerlyNamed name: String) -> [MetadataImage.Topic] {
+        (image.undo.kept.byName[name] ?? []).compactMap { image.storedTopic($0) }
     }
 
     /// The name that a kept topic had, and what it is now; `nil` for any other name.
     package func origin(ofKept name: String) -> (topic: String, keptAs: String)? {
-        guard Self.isKept(name), let act = storedTopic(name).flatMap(act(keeping:)) else {
+        guard MetadataImage.isKept(name),
+            let act = image.storedTopic(name).flatMap(image.undo.act(keeping:))
+        else {
             return nil
         }
         return (act.topic, act.kind == .topicDeletion ? "deleted" : "uncompacted copy")
@@ -43,7 +42,7 @@ extension MetadataImage {
     ///
     /// Replicas write their messages without the metadata, and know only the stored name.
     package func namingKeptTopics(in text: String) -> String {
-        let length = Self.keptName(of: KafkaUUID(high: 0, low: 0)).count
+        let length = MetadataImage.keptName(of: KafkaUUID(high: 0, low: 0)).count
         var (named, rest) = ("", text[...])
         while let start = rest.firstIndex(of: "~") {
             named += rest[..<start]
@@ -62,7 +61,18 @@ extension MetadataImage {
         return named + rest
     }
 
-    package func keptReplicaCount(on node: NodeID) -> Int {
-        keptTopics.reduce(0) { $0 + $1.partitions.count { $0.replicas.contains(node) } }
+    package func replicaCount(on node: NodeID) -> Int {
+        all.reduce(0) { $0 + $1.partitions.count { $0.replicas.contains(node) } }
+    }
+
+    /// Without those that are kept for undo, which yield to new ones.
+    package var livePartitionCount: Int {
+        all.reduce(image.partitionCount) { $0 - $1.partitions.count }
+    }
+
+    /// Returns the current name of the act's topic, or its name when it was deleted.
+    package func topicName(of act: UndoAct) -> String {
+        let deletion = image.undo.acts(of: act.topicID).last { $0.kind == .topicDeletion }
+        return image.topics.names[act.topicID] ?? deletion?.topic ?? act.topic
     }
 }

@@ -65,11 +65,14 @@ package struct Reduction: Sendable {
 
     private init?(of id: KafkaUUID, from before: MetadataImage, to after: MetadataImage) {
         guard let old = before.storedTopic(id), let new = after.storedTopic(id) else { return nil }
-        let (was, now) = (before.clusterConfiguration(of: old), after.clusterConfiguration(of: new))
+        let (was, now) = (
+            TopicConfigurationResolver(before).clusterConfiguration(of: old),
+            TopicConfigurationResolver(after).clusterConfiguration(of: new)
+        )
         (self.old, self.new) = (old, new)
         retention = now.retention.lowered(from: was.retention)
-        tieringEnd = after.tieringEnd(of: new).flatMap { limits in
-            guard let earlier = before.tieringEnd(of: old) else { return limits }
+        tieringEnd = TieringEndRules(after).tieringEnd(of: new).flatMap { limits in
+            guard let earlier = TieringEndRules(before).tieringEnd(of: old) else { return limits }
             return limits.lowered(from: earlier) == .unlimited ? nil : limits
         }
         beginsCompaction = was.compaction == nil && now.compaction != nil
@@ -86,11 +89,13 @@ package struct Reduction: Sendable {
         to after: MetadataImage
     ) {
         guard !topic.isInternal, topic.partitions.contains(where: { $0.replicas == [node] }),
-            let own = after.ownRetention(of: topic, on: node)
+            let own = TopicConfigurationResolver(after).ownRetention(of: topic, on: node)
         else { return nil }
-        let common = after.clusterConfiguration(of: topic).retention
-        retention = own.lowered(from: before.ownRetention(of: topic, on: node) ?? common)
-            .lowered(from: common)
+        let common = TopicConfigurationResolver(after).clusterConfiguration(of: topic).retention
+        retention = own.lowered(
+            from: TopicConfigurationResolver(before).ownRetention(of: topic, on: node) ?? common
+        )
+        .lowered(from: common)
         (old, new, trimmingNode) = (topic, topic, node)
         (tieringEnd, beginsCompaction, hastensCompaction) = (nil, false, false)
         guard lowersRetention else { return nil }
@@ -114,7 +119,7 @@ package struct Reduction: Sendable {
             }
         }
         func defaults(in image: MetadataImage) -> [String] {
-            let lookup = image.clusterLookup([:])
+            let lookup = TopicConfigurationResolver(image).clusterLookup([:])
             return DeletingKeys.ofTopics.map { lookup.value(of: .known($0)) }
         }
         if concernsAll, defaults(in: before) != defaults(in: after) {
@@ -125,8 +130,8 @@ package struct Reduction: Sendable {
 
     /// Why no act keeps what the change deletes; `nil` if one does.
     func reasonToKeepNothing(in image: MetadataImage) -> String? {
-        let general = image.reasonToKeepNothing(of: new)
-        guard tieringEnd != nil, image.undoRetention > 0 else { return general }
+        let general = UndoPolicy(image).reasonToKeepNothing(of: new)
+        guard tieringEnd != nil, UndoPolicy(image).retention > 0 else { return general }
         // The records that earlier acts keep lie lowest, so only another act can spare them. That
         // holds for a topic that has opted out since, too.
         if image.undo.acts(of: new.id).contains(where: { $0.movesStart && !$0.isPurging }) {
@@ -142,21 +147,6 @@ package struct Reduction: Sendable {
         }
         if tieringEnd != nil, level < .level6 { return Self.needsLevel6 }
         return hastensCompaction ? "what compaction removes does not return" : nil
-    }
-}
-
-extension MetadataImage {
-    /// The limits by which a node trims its replicas of the topic; `nil` if it uses the cluster's.
-    fileprivate func ownRetention(of topic: Topic, on node: NodeID) -> RetentionLimits? {
-        var declared = clusterValues
-        for (key, value) in policies[node: node].wanted.retention {
-            declared[key.brokerKey] = value
-        }
-        let configuration = configuration(of: topic, on: node, staticBroker: declared)
-        guard configuration.tiering.mode != .uploading else { return nil }
-        return configuration.ownRetention.map {
-            RetentionLimits(bytes: $0.bytes, milliseconds: $0.milliseconds)
-        }
     }
 }
 

@@ -6,7 +6,7 @@ import Platform
 /// What a later purge must know of a topic that was removed for good.
 ///
 /// Its records may still be in WAL files, quarantines and the bucket. The metadata has this for as
-/// long as ``MetadataImage/removedTopics`` has the id, from feature level 5 on.
+/// long as ``TopicCatalog/removed`` has the id, from feature level 5 on.
 package struct TopicRemains: Sendable, Equatable, BinaryCodable {
     /// The raw values are stored.
     package enum Place: UInt8, Sendable, BinaryCodable {
@@ -45,17 +45,22 @@ extension UndoAct {
     }
 }
 
-extension MetadataImage {
+/// What removed topics have left in the bucket, and the acts that erase it.
+package struct RemovedTopics {
+    private let image: MetadataImage
+
+    package init(_ image: MetadataImage) { self.image = image }
+
     /// The removed topics of this name that no purge has erased, oldest first.
     package func remains(named name: String) -> [TopicRemains] {
-        removedTopics.compactMap { undo.remains[$0] }
+        image.topics.removed.compactMap { image.undo.remains[$0] }
             .filter { $0.name == name && $0.place != .purged }
     }
 
     /// Whether topics may have been removed that ``remains(named:)`` does not find.
     package var hasForgottenTopics: Bool {
-        restore != nil || removedTopics.count == Self.rememberedRemovals
-            || removedTopics.contains { undo.remains[$0] == nil }
+        image.restore != nil || image.topics.removed.count == TopicCatalog.rememberedRemovals
+            || image.topics.removed.contains { image.undo.remains[$0] == nil }
     }
 
     /// The next acts, one per target; they begin as purging, and so keep nothing.
@@ -64,11 +69,12 @@ extension MetadataImage {
         named name: String,
         at time: ClusterTime
     ) -> [UndoAct] {
-        zip(undo.nextID..., targets).map { id, target in
+        zip(image.undo.nextID..., targets).map { id, target in
             let topicID = target.topicID ?? UndoAct.placeholder(for: id)
             return UndoAct(
                 id: id,
-                kind: storedTopic(topicID) == nil ? .topicDeletion : .recordDeletion(nodes: []),
+                kind: image.storedTopic(topicID) == nil
+                    ? .topicDeletion : .recordDeletion(nodes: []),
                 topicID: topicID,
                 topic: name,
                 principal: nil,

@@ -1,3 +1,4 @@
+import KafkaProtocol
 import KafkaWire
 import Platform
 
@@ -40,6 +41,7 @@ package struct UndoState: Sendable {
     /// The kept acts, by ``UndoAct/lastTime``.
     private(set) var byTime = ActQueue()
     private var busy = ActQueue()
+    private(set) var kept = KeptTopicIndex()
     /// By topic id.
     var remains = PersistentMap<KafkaUUID, TopicRemains>()
 
@@ -137,19 +139,60 @@ package struct UndoState: Sendable {
             }
     }
 
-    mutating func add(_ marker: DeferredMarker, to id: Int64) {
+    /// The act for which a topic is kept.
+    package func act(keeping topic: MetadataImage.Topic) -> UndoAct? {
+        acts(of: kept.copySources[topic.id] ?? topic.id).last { $0.keptTopicID == topic.id }
+    }
+
+    /// How a message names a kept topic, whose own name means nothing to an operator.
+    package func description(ofKept topic: MetadataImage.Topic) -> String {
+        guard let act = act(keeping: topic) else { return "kept topic \(topic.name)" }
+        let kind = act.kind == .topicDeletion ? "deleted topic" : "uncompacted copy of"
+        return "\(kind) '\(act.topic)' (act \(act.id))"
+    }
+
+    /// The act under which a deleted topic is kept.
+    package func deletion(of id: KafkaUUID) -> UndoAct? {
+        acts(of: id).last { $0.kind == .topicDeletion && !$0.isPurging }
+    }
+
+    func checkNotReserved(_ name: String) throws(MetadataError) {
+        guard let act = reservation(of: name) else { return }
+        throw .init(.topicAlreadyExists, "the undo of act \(act) is restoring topic '\(name)'")
+    }
+
+    mutating func replay(_ record: UndoRecord) {
+        switch record {
+        case .act(let act):
+            if let old = self[act.id] { kept.set(old, isPresent: false) }
+            put(act)
+            kept.set(act, isPresent: !act.isPurging)
+        case .end(let id, let ending):
+            if let old = self[id] { kept.set(old, isPresent: false) }
+            end(id, ending)
+        case .remains(let remains): self.remains[remains.topicID] = remains
+        case .endedEarly(let act, let ending): noteEarlyEnd(of: act, ending)
+        case .joined(let id, let principal): add(principal: principal, to: id)
+        case .nextID(let id): raiseNextID(to: id)
+        case .deferredMarker(let id, let marker): add(marker, to: id)
+        case .positions(let id, let state): set(state, of: id)
+        case .topic, .rename: return
+        }
+    }
+
+    private mutating func add(_ marker: DeferredMarker, to id: Int64) {
         if topics[id] != nil { markers[id] = deferredMarkers(of: id) + [marker] }
     }
 
-    mutating func add(principal: String, to id: Int64) {
+    private mutating func add(principal: String, to id: Int64) {
         if topics[id] != nil { joined[id] = (joined[id] ?? []) + [principal] }
     }
 
-    mutating func set(_ state: ActPositions, of id: Int64) {
+    private mutating func set(_ state: ActPositions, of id: Int64) {
         if topics[id] != nil { positions[id] = state }
     }
 
-    mutating func put(_ act: UndoAct) {
+    private mutating func put(_ act: UndoAct) {
         _ = remove(act.id)
         byTopic[act.topicID] = (acts(of: act.topicID) + [act]).sorted { $0.id < $1.id }
         topics[act.id] = act.topicID
@@ -158,9 +201,9 @@ package struct UndoState: Sendable {
         raiseNextID(to: min(act.id, .max - 1) + 1)
     }
 
-    mutating func raiseNextID(to id: Int64) { nextID = max(nextID, id) }
+    private mutating func raiseNextID(to id: Int64) { nextID = max(nextID, id) }
 
-    mutating func end(_ id: Int64, _ ending: UndoEnding) {
+    private mutating func end(_ id: Int64, _ ending: UndoEnding) {
         guard let act = remove(id) else { return }
         markers.remove(id)
         positions.remove(id)
@@ -171,7 +214,7 @@ package struct UndoState: Sendable {
     }
 
     /// Deleted topics and the other acts have half of the list each, so routine acts displace no topic.
-    mutating func noteEarlyEnd(of act: UndoAct, _ ending: UndoEnding) {
+    private mutating func noteEarlyEnd(of act: UndoAct, _ ending: UndoEnding) {
         endedEarly.append((act, ending))
         guard endedEarly.count > Self.rememberedEndings else { return }
         let areTopics = endedEarly.map { $0.act.priority == .topic }
@@ -222,65 +265,4 @@ package struct UndoConfiguration: Sendable, Equatable {
     package var acts: [Int64] = []
 
     package init() {}
-}
-
-extension MetadataImage {
-    /// Milliseconds for which an act can be undone; 0 if none is kept.
-    package var undoRetention: Milliseconds {
-        guard featureLevel >= .level4 else { return 0 }
-        let text = brokerConfigs[RetentionDefault.undo.brokerKey] ?? clusterValue(of: .undo)
-        return Milliseconds(min(max(0, text.flatMap { Int64($0) } ?? 0), .max / 4))
-    }
-
-    /// Why a deletion is final at once, in a topic or else in a group; `nil` if it makes an act.
-    package func reasonToKeepNothing(of topic: Topic?) -> String? {
-        guard featureLevel >= .level4 else { return "undo needs feature level 4" }
-        guard undoRetention > 0 else { return "the cluster has undo.retention.ms=0" }
-        guard topic?.isInternal != true else { return "the topic is internal" }
-        return topic?.configs[UndoState.enableKey] == "false" ? UndoEnding.optedOut.earlyCause : nil
-    }
-
-    /// When the act becomes final.
-    package func expiry(of act: UndoAct) -> ClusterTime {
-        min(act.lastTime, ClusterTime(.max / 2)) + undoRetention
-    }
-
-    /// The deleted topics that had this name, oldest first.
-    package func keptTopics(formerlyNamed name: String) -> [Topic] {
-        (keptByName[name] ?? []).compactMap { storedTopic($0) }
-    }
-
-    func undoConfiguration(of topic: Topic) -> UndoConfiguration {
-        var configuration = UndoConfiguration()
-        configuration.isKept = topic.isKept
-        configuration.copyOf = copySources[topic.id]
-        let acts = undo.acts(of: topic.id).filter { !$0.isPurging }
-        configuration.acts = acts.map(\.id)
-        var configs = topic.configs
-        for act in acts.reversed() {
-            if case .compaction(_, let copy) = act.kind { configuration.copies.append(copy) }
-            // An undo has restored its values already.
-            guard act.state == .kept else { continue }
-            for previous in act.previousValues { configs[previous.key] = previous.value }
-            guard act.shortensRetention else { continue }
-            let earlier = clusterLookup(configs).effective
-            let current = clusterConfiguration(of: topic)
-            let later =
-                configuration.retention
-                ?? .init(
-                    act: act.id,
-                    milliseconds: current.retentionMilliseconds,
-                    bytes: current.retentionBytes
-                )
-            configuration.retention = .init(
-                act: later.act,
-                milliseconds: RetentionLimits.higher(
-                    earlier.retentionMilliseconds,
-                    later.milliseconds
-                ),
-                bytes: RetentionLimits.higher(earlier.retentionBytes, later.bytes)
-            )
-        }
-        return configuration
-    }
 }

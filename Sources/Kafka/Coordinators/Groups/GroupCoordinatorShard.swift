@@ -538,7 +538,8 @@ package final class GroupCoordinatorShard: CoordinatorShard {
     ) -> GroupEffects {
         var effects = GroupEffects()
         let retention =
-            context.image().offsetsRetention ?? context.settings.options.offsetsRetention
+            GroupConfigurationResolver(context.image()).offsetsRetention
+            ?? context.settings.options.offsetsRetention
         for id in context.names.sorted where !offsets.hasCommitsUnderWay(of: id) {
             guard !context.decisions.isWriting(id), let usage = usage(of: id) else { continue }
             let records = offsets.expired(

@@ -90,7 +90,7 @@ package struct BucketSurvey: Sendable {
         let (point, manifests) = (saved.point, saved.manifests)
         var newer: [String] = []
         let ends = Dictionary(plan.partitions.map { ($0.key, $0.endOffset) }) { first, _ in first }
-        for topic in point.topics where !plan.image.removedTopics.contains(topic.id) {
+        for topic in point.topics where !plan.image.topics.removed.contains(topic.id) {
             for index in 0..<Int32(clamping: topic.partitions) {
                 let key = SurvivorState.Replica.Key(topicID: topic.id, index: index)
                 let last = manifests[key]?.extents.last { $0.content != nil }

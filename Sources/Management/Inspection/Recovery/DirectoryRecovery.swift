@@ -175,7 +175,12 @@ package final class DirectoryRecovery {
         let rebuild = try partition.rebuild(from: inspection.wal, in: staging, now: now)
         try rebuild.skip(to: partition.endOffset)
         if partition.id == DirectoryLayout.metadataPartition, let image {
-            let snapshot = image.snapshotBatch(at: partition.endOffset, epoch: plan.epoch, now: now)
+            let snapshot = MetadataContents.snapshotBatch(
+                at: partition.endOffset,
+                epoch: plan.epoch,
+                now: now,
+                in: image
+            )
             try rebuild.append(snapshot)
             rebuild.moveStart(to: snapshot.baseOffset)
         }

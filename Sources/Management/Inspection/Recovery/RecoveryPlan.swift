@@ -148,7 +148,7 @@ package struct RecoveryPlan {
         var sources: [UInt64: NodeID] = [:]
         for partition in partitions { sources[partition.groupID] = partition.source }
         var image = image
-        image.recover(survivors: survivors, sources: sources, epoch: epoch)
+        MajorityRecovery.recover(&image, survivors: survivors, sources: sources, epoch: epoch)
         return image
     }
 
@@ -167,13 +167,13 @@ package struct RecoveryPlan {
             "",
         ]
         let names = partitions.map {
-            Logger.escapingControls(image.namingKeptTopics(in: "\($0.id)"))
+            Logger.escapingControls(KeptTopics(image).namingKeptTopics(in: "\($0.id)"))
         }
         let width = names.map(\.count).max() ?? 0
         for (partition, name) in zip(partitions, names) {
             let padding = String(repeating: " ", count: max(0, width - name.count) + 2)
             let kept = image.storedTopic(partition.topicID).flatMap { $0.isKept ? $0 : nil }
-            let remark = kept.map { "; of the \(image.description(ofKept: $0))" } ?? ""
+            let remark = kept.map { "; of the \(image.undo.description(ofKept: $0))" } ?? ""
             lines.append(
                 name + padding + Self.describe(partition) + Logger.escapingControls(remark)
             )

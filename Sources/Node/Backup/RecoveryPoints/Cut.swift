@@ -93,7 +93,7 @@ actor Cut: LoopActor {
                 return confirmed.contains(partition.groupID)
             }
             // A new partition is restored empty, but captured records may name the first schemas.
-            guard before.groups[partition.groupID] != nil else { return !topic.holdsSchemas }
+            guard before.topics.groups[partition.groupID] != nil else { return !topic.holdsSchemas }
             return confirmed.contains(partition.groupID)
                 && (topic.isInternal || contents.has(topic.id, partition.index))
         }
@@ -115,7 +115,10 @@ actor Cut: LoopActor {
             time: time,
             clusterID: clusterID,
             nodeCount: after.brokers.count,
-            metadata: try await writer.write(after.withTables(of: tablesAsOf), key: key)
+            metadata: try await writer.write(
+                TopicTables(after).withTables(of: tablesAsOf),
+                key: key
+            )
         )
         point.predecessors = plan.predecessors
         point.parts = references
@@ -149,7 +152,7 @@ actor Cut: LoopActor {
         let confirmed = vouched
         // Avoids the uploads of a cut that cannot be valid.
         try await requireAll(of: sources.published.current) { _, partition in
-            before.groups[partition.groupID] == nil || confirmed.contains(partition.groupID)
+            before.topics.groups[partition.groupID] == nil || confirmed.contains(partition.groupID)
         }
         CoverageMark.cutCaptured.hit()
         return before
@@ -178,7 +181,7 @@ actor Cut: LoopActor {
         _ isCovered: @escaping @Sendable (MetadataImage.Topic, MetadataImage.Partition) -> Bool
     ) async throws -> [KafkaUUID] {
         let gaps = await sources.worker.run { [omittable] in
-            image.gaps(omitting: omittable, isCovered)
+            CutCoverage(image).gaps(omitting: omittable, isCovered)
         }
         if let name = gaps.required { throw uncovered(name) }
         return gaps.omitted
@@ -238,28 +241,5 @@ actor Cut: LoopActor {
             guard cause == .refused else { return .failed("it did not respond (\(cause))") }
             return .failed("it is starting or stopping, or has no object.store.url")
         }
-    }
-}
-
-extension MetadataImage {
-    /// Returns the first uncovered partition that a cut requires, or else the topics of the
-    /// uncovered ones.
-    func gaps(
-        omitting omittable: OmittableTopics?,
-        _ isCovered: (Topic, Partition) -> Bool
-    ) -> (required: String?, omitted: [KafkaUUID]) {
-        var omitted: [KafkaUUID] = []
-        // The collector deletes the objects that a point does not name, so kept topics count too.
-        for topic in storedTopics {
-            guard let found = topic.partitions.first(where: { !isCovered(topic, $0) }) else {
-                continue
-            }
-            guard omittable?.contains(topic, in: self) == true else {
-                let kept = "partition \(found.index) of the \(description(ofKept: topic))"
-                return (topic.isKept ? kept : "\(topic.name)-\(found.index)", [])
-            }
-            omitted.append(topic.id)
-        }
-        return (nil, omitted)
     }
 }

@@ -202,10 +202,12 @@ actor PointScheduler: LoopActor {
     /// Returns why a cut cannot be valid, without a request to the store or a hold on commits.
     private func obstacle() async -> String? {
         let image = sources.published.current
-        if let reason = image.obstacleToRecoveryPoints { return reason }
+        if let reason = Self.obstacleToRecoveryPoints(in: image) { return reason }
         let omittable = omittable(after: nil)
         let name = await sources.worker.run { [leaders] in
-            image.gaps(omitting: omittable) { leaders.leader(of: $1, in: image) != nil }.required
+            CutCoverage(image).gaps(omitting: omittable) {
+                leaders.leader(of: $1, in: image) != nil
+            }.required
         }
         return name.map { "\($0) has no leader" }
     }
@@ -242,13 +244,12 @@ actor PointScheduler: LoopActor {
         )
     }
 
-}
-
-extension MetadataImage {
     /// Why the cluster takes no recovery points at all for now.
-    var obstacleToRecoveryPoints: String? {
-        if featureLevel < .level2 { return "recovery points need feature level 2 on every node" }
-        return isRestoring ? "the cluster is being restored" : nil
+    static func obstacleToRecoveryPoints(in image: MetadataImage) -> String? {
+        if image.featureLevel < .level2 {
+            return "recovery points need feature level 2 on every node"
+        }
+        return image.isRestoring ? "the cluster is being restored" : nil
     }
 }
 

@@ -77,7 +77,7 @@ package actor RecoveryPointService: LoopActor, NodeCallHandler {
     /// - Returns: False once the node stops.
     private func tick() async -> Bool {
         guard !isStopped else { return false }
-        if sources.published.current.obstacleToRecoveryPoints == nil {
+        if PointScheduler.obstacleToRecoveryPoints(in: sources.published.current) == nil {
             await scheduler.startIfDue()
             _ = await askLeader(.status)
         }
@@ -141,7 +141,8 @@ package actor RecoveryPointService: LoopActor, NodeCallHandler {
         var ticket: CutID?
         while !isStopped, now - began < RecoveryPointOutcome.timeout {
             var failure: String? =
-                sources.published.current.obstacleToRecoveryPoints ?? Self.noLeader
+                PointScheduler.obstacleToRecoveryPoints(in: sources.published.current)
+                ?? Self.noLeader
             if let status = await askLeader(ticket.map { .point(after: $0) } ?? .newPoint) {
                 let after = ticket ?? status.lastCut
                 ticket = after
@@ -219,7 +220,7 @@ package actor RecoveryPointService: LoopActor, NodeCallHandler {
         let age = age(status)
         guard age > 2 * interval + Self.overdueMargin else { return issues }
         let reason =
-            sources.published.current.obstacleToRecoveryPoints
+            PointScheduler.obstacleToRecoveryPoints(in: sources.published.current)
             ?? (reported == nil ? Self.noLeader : status.failure?.reason ?? "uploads are under way")
         issues.append("no recovery point for \(age.wholeSeconds) seconds: \(reason)")
         return issues

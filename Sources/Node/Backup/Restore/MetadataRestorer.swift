@@ -166,7 +166,7 @@ package struct MetadataRestorer: Sendable {
         }
         let commands = await worker.run {
             var records = users ?? []
-            records += cluster.image.securityRecords
+            records += cluster.image.security.records
             #if CHRONIK_PLANT
             if PlantedMistake.inForce == .aclsNotRestored { records = users ?? [] }
             #endif
@@ -229,7 +229,7 @@ package struct MetadataRestorer: Sendable {
     }
 
     private func commitTopics(of cluster: SavedCluster) async throws(Failure) {
-        if let name = cluster.image.clientMetricsConfigs.keys.first,
+        if let name = cluster.image.entityConfigs.clientMetrics.keys.first,
             let refusal = ConfigEntity.clientMetrics(name).refusal(
                 at: published.current.featureLevel
             )

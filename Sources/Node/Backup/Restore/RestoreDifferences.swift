@@ -39,16 +39,17 @@ struct RestoreDifferences {
                 "\(topic.name) returns without \(which)"
             )
         }
-        found += cluster.image.keptTopics.map(cluster.image.description(ofKept:)).sorted().map {
-            Difference(
-                .topic,
-                Difference.wholeKind,
-                .loses,
-                .decision,
-                "the \($0) is kept for undo, and is not restored",
-                remedy: "a point from before the act has its records"
-            )
-        }
+        found += KeptTopics(cluster.image).all.map(cluster.image.undo.description(ofKept:)).sorted()
+            .map {
+                Difference(
+                    .topic,
+                    Difference.wholeKind,
+                    .loses,
+                    .decision,
+                    "the \($0) is kept for undo, and is not restored",
+                    remedy: "a point from before the act has its records"
+                )
+            }
         found += hiddenRecords
         guard !missingObjects.isEmpty else { return found }
         let detail =

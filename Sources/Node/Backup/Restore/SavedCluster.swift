@@ -98,7 +98,7 @@ struct SavedCluster: Sendable {
         let lacking = point.logDefaults.filter { key, _ in
             staticConfigs[key] == nil && image.brokerConfigs[key] == nil
         }
-        return image.configRecords
+        return ClusterRestore.configRecords(in: image)
             + lacking.sorted { $0.key < $1.key }.map { .brokerConfig(key: $0.key, value: $0.value) }
     }
 

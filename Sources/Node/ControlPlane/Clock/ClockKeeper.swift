@@ -176,7 +176,7 @@ package actor ClockKeeper: LoopActor, NodeCallHandler {
         case .starting(nil):
             trusted = agreement.model ?? TrustedTime(reference: reading, lastUse: lastUse)
         case .unreadable:
-            let accepted = localNode.published.read { $0.acceptedClockTime }
+            let accepted = localNode.published.read { $0.entityConfigs.acceptedClockTime }
                 .flatMap { TrustedTime(accepting: $0, reference: reading) }
             guard let vouched = agreement.model ?? accepted else { return }
             trusted = vouched
@@ -195,7 +195,9 @@ package actor ClockKeeper: LoopActor, NodeCallHandler {
 
     private func applyAcceptance(to trusted: inout TrustedTime) {
         let wasSettled = trusted.isSettled
-        guard let stated = localNode.published.read({ $0.acceptedClockTime }) else { return }
+        guard let stated = localNode.published.read({ $0.entityConfigs.acceptedClockTime }) else {
+            return
+        }
         guard trusted.accept(stated) || wasSettled else {
             return localNode.log.warning(
                 "the accepted time is more than an hour from the clock's, and is ignored",

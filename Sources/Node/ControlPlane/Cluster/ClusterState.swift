@@ -81,7 +81,7 @@ package final class ClusterState: Sendable {
     package func status() async -> NodeStatus {
         var status = NodeStatus()
         let (image, offline) = (image, localNode.leaders.groups.abandoned)
-        status.hasOffline = offline.contains { !image.isKept(group: $0) }
+        status.hasOffline = offline.contains { !image.topics.isKept(group: $0) }
         for shard in shards {
             let part = await shard.status
             status.isDiskFull = status.isDiskFull || part.isDiskFull

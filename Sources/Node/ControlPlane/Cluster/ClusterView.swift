@@ -87,7 +87,7 @@ package struct ClusterView: Sendable {
 
     /// Up to three nodes that take new replicas, sorted; those that are up are preferred.
     package var nodesForReplicas: [NodeID] {
-        let open = image.brokers.filter(image.takesReplicas).map(\.id).sorted()
+        let open = image.brokers.filter(PlacementRules(image).takesReplicas).map(\.id).sorted()
         return (open.filter(up.contains) + open.filter { !up.contains($0) }).prefix(3).sorted()
     }
 
@@ -205,7 +205,7 @@ package struct ClusterView: Sendable {
         _ reading: PartitionReading?
     ) -> PartitionStatus {
         let (leader, epoch) = leader(partition, reading)
-        let view = image.clientView(of: partition)
+        let view = image.registry.clientView(of: partition)
         // Until the leader reports its in-sync replicas, every voter that is up counts as one.
         let isUnreported = leader != nil && (view.inSync.isEmpty || view.leaderEpoch < epoch)
         let inSync = isUnreported ? partition.replicas : view.inSync
@@ -272,7 +272,7 @@ extension ClusterView {
     /// No client depends on it, and deleting a broken topic must make the cluster healthy.
     package var keptTopicWarnings: [ClusterHealth.Issue] {
         let damaged = Set(reports.values.flatMap(\.damage).map(\.topic))
-        return image.keptTopics.filter { topic in
+        return KeptTopics(image).all.filter { topic in
             damaged.contains(topic.name)
                 || topic.partitions.contains { partition in
                     let id = TopicPartition(topic: topic.name, partition: partition.index)
@@ -281,8 +281,8 @@ extension ClusterView {
                 }
         }.map {
             .keptTopic(
-                topic: image.act(keeping: $0)?.topic ?? $0.name,
-                description: image.description(ofKept: $0)
+                topic: image.undo.act(keeping: $0)?.topic ?? $0.name,
+                description: image.undo.description(ofKept: $0)
             )
         }
     }
@@ -296,7 +296,7 @@ extension ClusterView {
                     .condition(
                         node: node.rawValue,
                         kind: condition.kind,
-                        message: image.namingKeptTopics(in: condition.message),
+                        message: KeptTopics(image).namingKeptTopics(in: condition.message),
                         subject: condition.subject
                     )
                 )
@@ -307,6 +307,6 @@ extension ClusterView {
 
     private func partition(ofGroup group: UInt64) -> TopicPartition? {
         if group == MetadataPartition.groupID { return MetadataPartition.id }
-        return image.name(ofGroup: group)
+        return image.topics.name(ofGroup: group)
     }
 }

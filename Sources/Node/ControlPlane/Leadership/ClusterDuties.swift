@@ -64,7 +64,7 @@ package final class ClusterDuties: Sendable {
     package func start(_ leaders: LeaderTable) async {
         isStarted.store(true, ordering: .sequentiallyConsistent)
         network?.learnDirectories(from: published.current)
-        throttle.update(changed: published.current.allGroups)
+        throttle.update(changed: published.current.topics.allGroups)
         for shard in shards {
             shard.loop.execute { [throttle] in shard.manager.throttle = throttle }
         }

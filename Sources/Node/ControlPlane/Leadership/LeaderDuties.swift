@@ -261,7 +261,10 @@ actor LeaderDuties: LoopActor {
                 ConfigurationChange(addLearners: learners, addVoters: voters, remove: leaving)
             )
         case .transferLeadership(let candidates):
-            let preferred = published.current.preferredLeaders(among: candidates, ofGroup: groupID)
+            let preferred = PlacementRules(published.current).preferredLeaders(
+                among: candidates,
+                ofGroup: groupID
+            )
             if let first = preferred.first, status.transferee == nil {
                 // After a refusal the group is still moving, so a later check retries.
                 try? replica.transferLeadership(to: ReplicaID(node: first))
@@ -348,8 +351,11 @@ actor LeaderDuties: LoopActor {
             let best = candidates.map(\.match).max() ?? .zero
             let ready = candidates.filter { $0.match == best }
                 .map(\.id.node)
-            let target = published.current.preferredLeaders(among: ready, ofGroup: replica.group)
-                .min { (counts[$0] ?? 0, $0) < (counts[$1] ?? 0, $1) }
+            let target = PlacementRules(published.current).preferredLeaders(
+                among: ready,
+                ofGroup: replica.group
+            )
+            .min { (counts[$0] ?? 0, $0) < (counts[$1] ?? 0, $1) }
             guard let target else { continue }
             inFlight += 1
             counts[target, default: 0] += 1

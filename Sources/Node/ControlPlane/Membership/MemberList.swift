@@ -26,7 +26,7 @@ package struct MemberList: Sendable, Equatable {
     /// Empty below feature level 2, where only the configuration names nodes.
     package init(_ image: MetadataImage) {
         guard image.featureLevel >= .level2 else { return }
-        version = image.nextBrokerEpoch
+        version = image.registry.nextBrokerEpoch
         members = image.brokers.map { broker in
             let own = broker.registration
             return Member(
@@ -35,7 +35,7 @@ package struct MemberList: Sendable, Equatable {
                 directoryID: broker.mayBeReplaced ? .zero : own.directoryID
             )
         }
-        removed = image.removedNodes
+        removed = image.registry.removedNodes
     }
 
     func member(_ id: NodeID) -> Member? { members.first { $0.id == id } }

@@ -34,7 +34,7 @@ package struct NodeRemoval: Sendable {
         let isMovingKept = await drainKeptReplicas(of: id)
         let image = image
         do {
-            try image.checkWithoutReplicas(id)
+            try PlacementRules(image).checkWithoutReplicas(id)
         } catch {
             return isMovingKept
                 ? .movingKeptReplicas(reason: error.message) : .refused(reason: error.message)
@@ -63,11 +63,11 @@ package struct NodeRemoval: Sendable {
     private func drainKeptReplicas(of id: NodeID) async -> Bool {
         let image = image
         guard let known = image.broker(id), known.isDraining || known.isFenced,
-            case let kept = image.keptReplicaCount(on: id), kept > 0,
-            kept == image.loads[id]?.replicas,
+            case let kept = KeptTopics(image).replicaCount(on: id), kept > 0,
+            kept == image.topics.loads[id]?.replicas,
             await setDraining(true, of: id) == .done
         else { return false }
-        await wait(Self.timeout / 8) { $0.loads[id]?.replicas ?? 0 == 0 }
+        await wait(Self.timeout / 8) { $0.topics.loads[id]?.replicas ?? 0 == 0 }
         return true
     }
 
@@ -75,7 +75,7 @@ package struct NodeRemoval: Sendable {
         guard image.broker(id) != nil else { return .unknownNode }
         do {
             // A leader of an earlier release could not read the command.
-            try image.checkCanDrain()
+            try PlacementRules(image).checkCanDrain()
         } catch {
             return .refused(reason: error.message)
         }

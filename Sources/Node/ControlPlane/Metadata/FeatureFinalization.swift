@@ -10,7 +10,8 @@ enum FeatureFinalization {
             return
         }
         let running = metadata.runningNodes
-        guard metadata.pipeline.decided.dueFeatureLevel(running: running) != nil else { return }
+        guard FeatureLevelRules(metadata.pipeline.decided).dueFeatureLevel(running: running) != nil
+        else { return }
         _ = await metadata.decide { controller in
             controller.maintain { finalize(running: running, isNewCluster: false, in: &$0) }
         }

@@ -44,7 +44,7 @@ package final class MetadataCache: Sendable {
         in image: MetadataImage
     ) -> (leader: NodeID, epoch: LeaderEpoch)? {
         if let epoch = leaders.epoch(of: partition.groupID) { return (nodeID, epoch) }
-        let view = image.clientView(of: partition)
+        let view = image.registry.clientView(of: partition)
         // Metadata that names this node is out of date, since it does not lead.
         return view.leader < 0 || view.leader == nodeID ? nil : (view.leader, view.leaderEpoch)
     }

@@ -205,7 +205,7 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
         reportLost(early.committed(batch))
         let image = pipeline.committed
         let stateRecords =
-            image.partitionCount + image.brokers.count + image.securityRecordCount
+            image.partitionCount + image.brokers.count + image.security.recordCount
             + image.delegationTokens.count + image.tables.count
         replicatedLog.snapshotIfDue(stateRecords: stateRecords) {
             await MetadataSnapshots.write(in: self)
@@ -254,12 +254,12 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
     }
 
     private func notifyObservers(changesSince before: MetadataImage, isSnapshot: Bool = false) {
-        if pipeline.committed.hasCredentials { protection?.protect() }
+        if pipeline.committed.security.hasCredentials { protection?.protect() }
         published.publish(pipeline.committed)
         // A node on an old copy takes this group above the terms of all partitions.
         let epoch = max(
             pipeline.committed.restore?.epoch ?? 0,
-            pipeline.committed.highestEpochFloor
+            pipeline.committed.topics.highestEpochFloor
         )
         partition?.replica.expectTerms(above: max(0, epoch).term)
         guard let follow else { return }
@@ -444,7 +444,8 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
         if command.consumesSpace, wal.pressure.admission(of: .internalRecord) == .refuse {
             return .refused(.init(.kafkaStorageError, "the disk is full"))
         }
-        if case .undo(.expire) = command.request, case let age = image.undoRetention, age > 0,
+        if case .undo(.expire) = command.request, case let age = UndoPolicy(image).retention,
+            age > 0,
             !shard.localNode.clusterClock.mayExpire(after: age)
         {
             return .refused(.init(.invalidRequest, "the metadata leader's clock is not trusted"))

@@ -56,7 +56,7 @@ package final class OfflineMetadataWatch: PartitionObserver, @unchecked Sendable
     }
 
     private var checksClients: Bool {
-        authorizer.enforcesAcls || authorizer.published.read { $0.hasCredentials }
+        authorizer.enforcesAcls || authorizer.published.read { $0.security.hasCredentials }
     }
 }
 

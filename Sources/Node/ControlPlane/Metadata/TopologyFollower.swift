@@ -254,7 +254,8 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
     /// Must come before the WAL releases what it has of a replica that was not started.
     private func saveIfStale(_ groupID: UInt64) async {
         let shard = shard(of: groupID)
-        guard let id = published.current.directory(ofGroup: groupID), shard.directories.isStale(id)
+        guard let id = published.current.topics.directory(ofGroup: groupID),
+            shard.directories.isStale(id)
         else { return }
         let payloads = waiting[groupID]?.detachedPayloads ?? recovered.detachedPayloads(of: groupID)
         guard !payloads.isEmpty, savedStale.insert(groupID).inserted else { return }
@@ -281,7 +282,7 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
         let directories = shard(of: MetadataPartition.groupID).directories
         for id in await directories.list() where !running.contains(id) {
             // The replica may have returned meanwhile; its start is then in the queue.
-            let partition = published.current.partition(inDirectory: id)
+            let partition = published.current.topics.partition(inDirectory: id)
             guard partition?.assignment.isHosted(on: nodeID) != true else { continue }
             await directories.removeLeft(id, in: published.current)
         }
@@ -405,7 +406,7 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
         // Read together: across a suspension, `mayBeOld` could turn false while `image` stays old.
         let (image, mayBeOld, rollback) = (published.current, mayBeOld, rollback)
         // Deleted again meanwhile, or moved away: the removal follows in the queue.
-        guard let partition = image.groups[groupID],
+        guard let partition = image.topics.groups[groupID],
             let topic = image.storedTopic(partition.topicID),
             let beginning = image.partition(partition)?.beginning(on: nodeID)
         else { return }
@@ -443,7 +444,7 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
                 configuration: configuration,
                 beginning: beginning,
                 recovered: remembered,
-                deletedTopics: image.removedTopics
+                deletedTopics: image.topics.removed
             )
             (start.directory, start.epochFloor) = (directory, topic.epochFloor)
             start.syncedVolume = synced
@@ -486,7 +487,11 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
         if let last = lastConfiguration, last.topicID == topic.id, last.version == version {
             return last.value
         }
-        let value = image.configuration(of: topic, on: nodeID, staticBroker: staticConfigs)
+        let value = TopicConfigurationResolver(image).configuration(
+            of: topic,
+            on: nodeID,
+            staticBroker: staticConfigs
+        )
         lastConfiguration = (topic.id, version, value)
         return value
     }
@@ -567,7 +572,11 @@ package actor TopologyFollower: LoopActor, WALReclaimerDelegate {
     private func configure(_ topicID: KafkaUUID) async {
         let image = published.current
         guard let topic = image.storedTopic(topicID) else { return }
-        let configuration = image.configuration(of: topic, on: nodeID, staticBroker: staticConfigs)
+        let configuration = TopicConfigurationResolver(image).configuration(
+            of: topic,
+            on: nodeID,
+            staticBroker: staticConfigs
+        )
         for partition in topic.partitions where partition.assignment.isHosted(on: nodeID) {
             let groupID = partition.groupID
             #if CHRONIK_PLANT

@@ -61,13 +61,13 @@ extension MetadataCommand {
         switch request {
         case .createTopics(let topics, _): (.create, topics.map { .topic($0.name) })
         case .deleteTopics(let ids):
-            (.delete, ids.compactMap { image.topicNames[$0] }.map(AclResource.topic))
+            (.delete, ids.compactMap { image.topics.names[$0] }.map(AclResource.topic))
         case .undo(.deleteRecords(let id, _, _)):
-            (.delete, [image.topicNames[id]].compactMap { $0.map(AclResource.topic) })
+            (.delete, [image.topics.names[id]].compactMap { $0.map(AclResource.topic) })
         case .table(.delete(let folder)):
             (
                 .alterConfigs,
-                [image.tables[folder].flatMap { image.topicNames[$0.topicID] }].compactMap {
+                [image.tables[folder].flatMap { image.topics.names[$0.topicID] }].compactMap {
                     $0.map(AclResource.topic)
                 }
             )

@@ -66,7 +66,7 @@ package actor PolicyFollower: LoopActor, MetadataObserver {
         let own = report.own.limited(to: image.featureLevel)
         guard
             image.policies[node: known.id] != own
-                || image.duePolicy(members: members) != image.policies.cluster
+                || ClusterPolicy.due(members: members, in: image) != image.policies.cluster
         else { return nil }
         return MetadataCommand(
             .security(

@@ -129,7 +129,7 @@ package struct EmptyDiskApproval: NodeCallHandler {
         }
         guard known.isFenced else { return "node \(node) still counts as alive" }
         let groups = await worker.run {
-            image.allGroups.filter {
+            image.topics.allGroups.filter {
                 image.partition(ofGroup: $0)?.assignment.isHosted(on: node) == true
             }
         }
@@ -141,7 +141,7 @@ package struct EmptyDiskApproval: NodeCallHandler {
             }
         }
         guard !needed.isEmpty else { return nil }
-        let kept = needed.count(where: image.isKept(group:))
+        let kept = needed.count(where: image.topics.isKept(group:))
         return "\(needed.count) of its partitions may not be complete on the other nodes"
             + (kept == 0 ? "" : " (\(kept) are kept for undo, and go with `chronik undo purge`)")
     }

@@ -60,11 +60,11 @@ struct ReplicaSurvey: Sendable {
     func plan(for group: UInt64) -> SurvivorPlan? {
         var plan = election(for: group)
         if let topic = plan.flatMap({ image.storedTopic($0.topic) }), topic.isKept {
-            let origin = image.origin(ofKept: topic.name)
+            let origin = KeptTopics(image).origin(ofKept: topic.name)
             plan?.formerTopic = origin?.topic
             plan?.keptAs = origin?.keptAs
             plan?.message +=
-                "; it is of the \(image.description(ofKept: topic)), which"
+                "; it is of the \(image.undo.description(ofKept: topic)), which"
                 + " `chronik undo purge` gives up"
         }
         return plan
@@ -72,7 +72,7 @@ struct ReplicaSurvey: Sendable {
 
     private func election(for group: UInt64) -> SurvivorPlan? {
         guard let partition = image.partition(ofGroup: group),
-            let id = image.storedName(ofGroup: group)
+            let id = image.topics.storedName(ofGroup: group)
         else { return nil }
         var plan = SurvivorPlan(
             topic: id.topic,
@@ -82,7 +82,7 @@ struct ReplicaSurvey: Sendable {
         let found = replicas[group] ?? []
         let up = expected.filter(partition.assignment.isHosted)
         do {
-            try image.checkCanElectSurvivors()
+            try SurvivorElection.checkCanElectSurvivors(in: image)
         } catch {
             plan.message = error.message
             return 2 * up.count > partition.replicas.count ? nil : plan

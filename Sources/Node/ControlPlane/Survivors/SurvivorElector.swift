@@ -46,7 +46,8 @@ package actor SurvivorElector: LoopActor {
     package func changed(_ delta: MetadataDelta) {
         let concernsAll = delta.brokers.contains { $0.mayBeReplaced || $0.id == nodeID }
         let image = metadata.image
-        let groups = concernsAll ? image.allGroups : delta.partitions.compactMap(\.new?.groupID)
+        let groups =
+            concernsAll ? image.topics.allGroups : delta.partitions.compactMap(\.new?.groupID)
         let added = groups.filter { isWatched($0, in: image) }
         guard !added.isEmpty else { return }
         watched.formUnion(added)
@@ -60,7 +61,8 @@ package actor SurvivorElector: LoopActor {
         let isPending = assignment.election?.isPending == true
         if assignment.isStale(on: nodeID) { return !isPending }
         return assignment.isHosted(on: nodeID)
-            && (isPending || !image.lostReplicas(of: assignment).allSatisfy(assignment.isStale))
+            && (isPending
+                || !image.registry.lostReplicas(of: assignment).allSatisfy(assignment.isStale))
     }
 
     private func run() async {
@@ -115,7 +117,7 @@ private struct ReplicaSteps: Sendable {
         else { return nil }
         let replica = SurvivingReplica(partition)
         guard let election = known.assignment.election, election.isPending else {
-            let lost = image.lostReplicas(of: known.assignment)
+            let lost = image.registry.lostReplicas(of: known.assignment)
             guard replica.state == .complete, !lost.contains(nodeID),
                 !replica.hasMajority({ !lost.contains($0) })
             else { return nil }
@@ -153,7 +155,8 @@ private struct ReplicaSteps: Sendable {
         on shard: isolated PartitionShard
     ) async -> SurvivorCommand? {
         let image = metadata.image
-        guard let known = image.partition(ofGroup: group), let id = image.directory(ofGroup: group),
+        guard let known = image.partition(ofGroup: group),
+            let id = image.topics.directory(ofGroup: group),
             let election = known.assignment.election, !election.isPending,
             election.stale.contains(nodeID)
         else { return nil }

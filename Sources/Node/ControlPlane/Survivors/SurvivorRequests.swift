@@ -21,7 +21,7 @@ package struct SurvivorRequests: Sendable {
         let image = cluster.image
         // The metadata keeps a partition's last leader, so only the replicas know whether it has a
         // majority.
-        let groups = await worker.run { image.allGroups }
+        let groups = await worker.run { image.topics.allGroups }
         let survey = await ReplicaSurvey(of: groups, in: image, by: cluster)
         return await worker.run { groups.compactMap(survey.plan) }
     }

@@ -43,7 +43,8 @@ package struct GroupDriver: CoordinatorDriver {
     }
 
     package var expiryAge: Milliseconds {
-        published.read { $0.offsetsRetention } ?? settings.options.offsetsRetention
+        published.read { GroupConfigurationResolver($0).offsetsRetention }
+            ?? settings.options.offsetsRetention
     }
 
     package var snapshots: SnapshotPolicy {

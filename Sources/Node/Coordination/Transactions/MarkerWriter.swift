@@ -78,13 +78,15 @@ package final class MarkerWriter: Sendable {
         _ bumpsEpoch: Bool,
         in image: MetadataImage
     ) async -> Set<TopicPartition> {
-        let partitions = partitions.filter { !image.keptTopics(formerlyNamed: $0.topic).isEmpty }
+        let partitions = partitions.filter {
+            !KeptTopics(image).all(formerlyNamed: $0.topic).isEmpty
+        }
         guard !partitions.isEmpty, await knowsDeferredMarkers(before: marker) else {
             return Set(partitions)
         }
         var retried: Set<TopicPartition> = []
         for name in Set(partitions.map(\.topic)).sorted() {
-            for topic in image.keptTopics(formerlyNamed: name) {
+            for topic in KeptTopics(image).all(formerlyNamed: name) {
                 let indexes = partitions.filter { $0.topic == name }.map(\.partition)
                     .filter { topic.partitions[checked: $0] != nil }
                 for index in await write(marker, toKept: topic, indexes, bumpsEpoch, in: image) {
@@ -116,7 +118,7 @@ package final class MarkerWriter: Sendable {
         _ bumpsEpoch: Bool,
         in image: MetadataImage
     ) async -> [Int32] {
-        guard let act = image.act(keeping: topic) else { return [] }
+        guard let act = image.undo.act(keeping: topic) else { return [] }
         let deferred = published.current.undo.deferredMarkers(of: act.id)
         let skipped = Set(
             deferred.filter { $0.marker.producer.id == marker.producer.id }.flatMap(\.partitions)
@@ -213,7 +215,7 @@ package final class MarkerWriter: Sendable {
         of partition: MetadataImage.Partition,
         in image: MetadataImage
     ) -> (node: NodeID, epoch: LeaderEpoch)? {
-        let view = image.clientView(of: partition)
+        let view = image.registry.clientView(of: partition)
         if let known = leaders.leader(of: partition.groupID), let node = known.id,
             known.epoch >= view.leaderEpoch
         {
@@ -248,8 +250,8 @@ package final class MarkerWriter: Sendable {
         }
         return missing.filter { id in
             image.group(of: id.topic, id.partition) == nil
-                && image.keptTopics(formerlyNamed: id.topic).map(\.id)
-                    == known.keptTopics(formerlyNamed: id.topic).map(\.id)
+                && KeptTopics(image).all(formerlyNamed: id.topic).map(\.id)
+                    == KeptTopics(known).all(formerlyNamed: id.topic).map(\.id)
         }
     }
 }

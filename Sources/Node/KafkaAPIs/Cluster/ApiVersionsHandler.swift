@@ -34,7 +34,7 @@ struct ApiVersionsHandler: RequestHandler {
         if context.apiVersion >= 3 {
             context.client.state(ClientSoftware.self).set(name: software[0], version: software[1])
         }
-        let wantsTelemetry = published.read { !$0.clientMetricsConfigs.isEmpty }
+        let wantsTelemetry = published.read { !$0.entityConfigs.clientMetrics.isEmpty }
         let offered =
             wantsTelemetry ? SupportedAPIs.versions : SupportedAPIs.versionsWithoutTelemetry
         response.apiKeys = offered.map { api, versions in

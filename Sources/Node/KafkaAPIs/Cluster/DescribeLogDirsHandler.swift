@@ -26,7 +26,7 @@ struct DescribeLogDirsHandler: RequestHandler {
         if directory.errorCode == ErrorCode.none.rawValue {
             directory.topics = await topics(request.topics)
         }
-        directory.isCordoned = cache.image.isCordoned(cache.nodeID)
+        directory.isCordoned = cache.image.entityConfigs.isCordoned(cache.nodeID)
         var response = DescribeLogDirsResponse()
         response.results = [directory]
         return response

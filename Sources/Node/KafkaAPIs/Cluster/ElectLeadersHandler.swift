@@ -90,7 +90,7 @@ struct ElectLeadersHandler: RequestHandler {
             // The metadata keeps the last leader of a partition that has lost its majority.
             return .elect(nil)
         case .preferred:
-            let preferred = image.preferredLeader(of: partition)
+            let preferred = PlacementRules(image).preferredLeader(of: partition)
             if leader != nil && leader == preferred { return .decided(Outcome(.electionNotNeeded)) }
             guard leader != nil else { return .decided(Self.unavailable(Self.noLeader)) }
             guard let preferred, image.broker(preferred)?.isUsable == true,

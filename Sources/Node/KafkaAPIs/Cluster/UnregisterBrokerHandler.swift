@@ -30,7 +30,7 @@ struct UnregisterBrokerHandler: RequestHandler {
     private func remove(_ id: NodeID, _ context: RequestContext) async -> MetadataResult.Outcome {
         do {
             // A removal first gives the node's directory up, which a stale image must not decide.
-            try await metadata.linearizableImage().checkWithoutReplicas(id)
+            try await PlacementRules(metadata.linearizableImage()).checkWithoutReplicas(id)
         } catch {
             return error.code == .invalidRequest
                 ? error.outcome : .init(.requestTimedOut, error.message)

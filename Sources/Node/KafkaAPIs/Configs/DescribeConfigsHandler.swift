@@ -195,7 +195,11 @@ struct DescribeConfigsHandler: RequestHandler {
         )
         // A mirror applies these values on all its replicas, so one node's mistake must not reach it.
         let agreed =
-            forLink ? image.clusterLookup(topic.configs, staticBroker: settings.brokerConfigs) : nil
+            forLink
+            ? TopicConfigurationResolver(image).clusterLookup(
+                topic.configs,
+                staticBroker: settings.brokerConfigs
+            ) : nil
         let path = ReplicationPath(of: name, lookup, at: image.featureLevel)
         return TopicConfigurationKey.listed(for: topic.configs, path: path).map { key in
             let own = lookup.layers(of: key)

@@ -42,8 +42,8 @@ struct ListConfigResourcesHandler: RequestHandler {
         switch kind {
         case .topic: cache.image.sortedTopics.map(\.name)
         case .broker, .brokerLogger: cache.brokersForClients(isolation).map { $0.id.description }
-        case .clientMetrics: cache.image.clientMetricsConfigs.keys.sorted()
-        case .group: cache.image.configuredGroups
+        case .clientMetrics: cache.image.entityConfigs.clientMetrics.keys.sorted()
+        case .group: cache.image.entityConfigs.configuredGroups
         }
     }
 }

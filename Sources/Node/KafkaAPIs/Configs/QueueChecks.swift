@@ -51,7 +51,7 @@ struct QueueChecks: Sendable {
                 ? "the group has no topics yet" : "the principal may read the group's topics"
             return ["\(subject); \(finding)"]
         }
-        guard image.deadLettersRequireRead else {
+        guard DeadLetterSettings(image).requiresRead else {
             return unreadable.map { "\(subject); the principal may not read \($0)" }
         }
         for topic in unreadable { _ = access.denial(of: .read, on: .topic(topic)) }
@@ -90,7 +90,7 @@ struct QueueChecks: Sendable {
                 found += inspector.warnings(of: group, topics: [resource.name])
                     .filter { $0.topic != nil }
             }
-            for group in inspector.authorizer.published.current.groups(
+            for group in DeadLetterSettings(inspector.authorizer.published.current).groups(
                 sendingLettersTo: resource.name
             )
             where access.allows(.describe, on: .group(group)) {

@@ -49,11 +49,11 @@ struct ShareRequests: Sendable {
         in image: MetadataImage,
         _ access: Access
     ) throws(ShareError) -> UInt64 {
-        guard let name = image.topicNames[id.topicID] else { throw ShareError(.unknownTopicId) }
+        guard let name = image.topics.names[id.topicID] else { throw ShareError(.unknownTopicId) }
         if let denial = access.denial(of: .read, on: .topic(name)) {
             throw ShareError(denial.error, denial.message)
         }
-        return try image.partition(id).groupID
+        return try id.resolve(in: image.topic(id.topicID)).groupID
     }
 
     func shardIndex(of groupID: UInt64) -> Int {
@@ -110,7 +110,7 @@ struct ShareRequests: Sendable {
     func leader(of id: SharePartitionID, after errors: ShareError?...) -> KnownLeader? {
         guard errors.contains(where: { $0?.code == .notLeaderOrFollower }) else { return nil }
         let image = cache.image
-        guard let partition = try? image.partition(id) else { return nil }
+        guard let partition = try? id.resolve(in: image.topic(id.topicID)) else { return nil }
         var leader = cache.leaders.leader(of: partition.groupID)
         if leader == nil, let found = cache.leadership(of: partition, in: image) {
             leader = KnownLeader(id: found.leader, epoch: found.epoch)

@@ -27,7 +27,7 @@ final class FirstElections: Sendable {
         var groups: [UInt64] = []
         for topic in topics {
             for partition in topic.partitions
-            where partition.groupID > overdue && image.expectsFirstLeader(of: partition) {
+            where partition.groupID > overdue && image.registry.expectsFirstLeader(of: partition) {
                 groups.append(partition.groupID)
             }
         }
@@ -35,7 +35,9 @@ final class FirstElections: Sendable {
         groups.sort(by: >)
         guard let newest = groups.first else { return false }
         let areOver: @Sendable (MetadataImage) -> Bool = { [groups] image in
-            !groups.contains { image.partition(ofGroup: $0).map(image.expectsFirstLeader) ?? false }
+            !groups.contains {
+                image.partition(ofGroup: $0).map(image.registry.expectsFirstLeader) ?? false
+            }
         }
         await published.wait(on: loop, nanoseconds: Self.timeout, until: areOver)
         if !areOver(published.current) { lastOverdue.max(newest, ordering: .relaxed) }

@@ -53,7 +53,8 @@ struct MetadataHandler: RequestHandler {
         let asked = named.map(Asked.init).distinct { $0 }
         let mayCreate =
             request.allowAutoTopicCreation
-            && cache.image.flag(of: .autoCreateTopics, on: cache.nodeID) ?? autoCreatesTopics
+            && cache.image.entityConfigs.flag(of: .autoCreateTopics, on: cache.nodeID)
+                ?? autoCreatesTopics
         let access = context.access
         let creationErrors = mayCreate ? await createMissing(asked, context) : [:]
         let asksForAll = request.topics == nil || (version == 0 && named.isEmpty)
@@ -85,7 +86,7 @@ struct MetadataHandler: RequestHandler {
         } else {
             // A topic may be named both ways.
             let resolved = asked.map { item -> Asked in
-                guard case .id(let id) = item, let name = image.topicNames[id],
+                guard case .id(let id) = item, let name = image.topics.names[id],
                     access.allows(.describe, on: .topic(name))
                 else { return item }
                 return .name(name)
@@ -143,7 +144,7 @@ struct MetadataHandler: RequestHandler {
         switch asked {
         case .name(let given): (name, refused.name) = (given, given)
         case .id(let id):
-            (name, refused.name, refused.topicId) = (addresses.image.topicNames[id], nil, id)
+            (name, refused.name, refused.topicId) = (addresses.image.topics.names[id], nil, id)
         }
         guard let name, let denial = access.denial(of: .describe, on: .topic(name)) else {
             return nil

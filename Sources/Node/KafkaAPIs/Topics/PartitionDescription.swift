@@ -22,7 +22,7 @@ struct PartitionDescription {
         in cache: MetadataCache
     ) {
         let (image, unreachable) = (addresses.image, addresses.unreachable)
-        let view = image.clientView(of: partition)
+        let view = image.registry.clientView(of: partition)
         let leadership = cache.leadership(of: partition, in: image)
         isLeaderUnreachable = leadership.map { unreachable.contains($0.leader) } ?? false
         leader = isLeaderUnreachable ? -1 : leadership?.leader ?? -1

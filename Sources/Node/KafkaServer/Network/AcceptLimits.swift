@@ -12,12 +12,16 @@ struct AcceptLimits {
     init(_ settings: BrokerSettings, _ published: PublishedImage) {
         version = published.version
         let (image, node) = (published.current, settings.nodeID)
-        let wanted = image.number(of: .maxConnections, on: node) ?? settings.options.maxConnections
+        let wanted =
+            image.entityConfigs.number(of: .maxConnections, on: node)
+            ?? settings.options.maxConnections
         connections = min(wanted, settings.connectionFiles)
         perAddress = settings.addressLimits
-        if let count = image.number(of: .maxConnectionsPerAddress, on: node) {
+        if let count = image.entityConfigs.number(of: .maxConnectionsPerAddress, on: node) {
             perAddress.connections = count
         }
-        if let overrides = image.addressLimits(on: node) { perAddress.overrides = overrides }
+        if let overrides = image.entityConfigs.addressLimits(on: node) {
+            perAddress.overrides = overrides
+        }
     }
 }

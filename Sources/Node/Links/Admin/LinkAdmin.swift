@@ -80,7 +80,7 @@ struct LinkAdmin {
     private func status(of link: ClusterLink, withPartitions: Bool = true) async -> JSONValue {
         var reports = await context.mirrors.ask(.status, of: link)
         // This node may not have applied the topics yet, and a synced link without any has no lag.
-        if reports.followedAt != nil, context.image.topics(of: link).isEmpty,
+        if reports.followedAt != nil, MirroredTopics(context.image).all(of: link).isEmpty,
             await !context.cluster.metadata.isCurrent()
         {
             reports.followedAt = nil
@@ -88,7 +88,7 @@ struct LinkAdmin {
         let image = context.image
         let status = LinkStatus(
             link: image.links[link.id] ?? link,
-            topics: image.topics(of: link),
+            topics: MirroredTopics(image).all(of: link),
             reports: reports
         )
         .json(for: audience, withPartitions: withPartitions)
@@ -102,7 +102,7 @@ struct LinkAdmin {
         of link: ClusterLink,
         matching patterns: [String]?
     ) throws -> [MirroredTopic] {
-        let all = context.image.topics(of: link)
+        let all = MirroredTopics(context.image).all(of: link)
         guard let patterns else { return all }
         guard !patterns.isEmpty else {
             throw ConsoleError(400, "topics is empty; omit it for the whole link")

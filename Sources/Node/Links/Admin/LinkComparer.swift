@@ -64,7 +64,7 @@ struct LinkComparer {
         for audience: LinkAudience
     ) async -> [(name: String, value: JSONValue)] {
         let rules = RecordDifferences(
-            topics: context.image.topics(of: link).filter(\.mirror.isReadOnly)
+            topics: MirroredTopics(context.image).all(of: link).filter(\.mirror.isReadOnly)
         )
         let here = rules.stopped + rules.lostAtSource(reports.partitions)
         let followed = link.state == .promoted ? [] : await context.findings.differences(of: link)
@@ -90,7 +90,7 @@ struct LinkComparer {
         _ reports: ClusterMirrors.Reports,
         because error: (any Error)? = nil
     ) async -> Result {
-        let all = context.image.topics(of: link)
+        let all = MirroredTopics(context.image).all(of: link)
         let rules = RecordDifferences(topics: topics.filter { !$0.mirror.isCommitted })
         let others = Set(all.map(\.topic.name)).subtracting(rules.topics.map(\.topic.name))
         let remembered = (await context.findings.differences(of: link) ?? []).filter { one in
@@ -143,7 +143,9 @@ struct LinkComparer {
         let needed: [StateKind: ClusterLink.Extra] = [
             .acl: .acls, .quota: .quotas, .clientMetrics: .quotas, .user: .users,
         ]
-        let hasSchemas = context.image.topics(of: link).contains(where: \.topic.holdsSchemas)
+        let hasSchemas = MirroredTopics(context.image).all(of: link).contains(
+            where: \.topic.holdsSchemas
+        )
         return StateKind.allCases.compactMap { kind in
             // Differences are stored, and a node below level 6 cannot read the kind `table`.
             guard kind != .records, kind != .schemas || hasSchemas,

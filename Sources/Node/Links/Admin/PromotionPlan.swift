@@ -84,7 +84,7 @@ struct PromotionPlan {
         if outcome == .cancelled {
             let stored = context.image.links.promotions(of: link)
                 .last { terms == nil || $0.startedAt == terms?.startedAt }
-            let failed = topics.compactMap { context.image.mirrored($0.topic.id) }
+            let failed = topics.compactMap { MirroredTopics(context.image).topic($0.topic.id) }
             findings.obstacles =
                 (stored?.cancelledBy ?? []) + RecordDifferences(topics: failed).stopped
             findings.compared.differences = findings.obstacles

@@ -81,7 +81,7 @@ struct Comparison: Sendable {
             }
             // The other state of a new mirror follows in the same round.
             if scope.occasion == .round, part is TopicFollowing || part is FollowedStarts {
-                scope.topics = scope.context.image.topics(of: scope.link)
+                scope.topics = MirroredTopics(scope.context.image).all(of: scope.link)
             }
         }
         return found

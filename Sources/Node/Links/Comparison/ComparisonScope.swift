@@ -50,7 +50,7 @@ struct ComparisonScope: Sendable {
         self.accepted = accepted
         shared = occasion == .round ? RoundReadings() : nil
         sourceTopics = try await source.topics().topics
-        let all = context.image.topics(of: link)
+        let all = MirroredTopics(context.image).all(of: link)
         let selected = topics ?? all
         let ids = Set(selected.map(\.topic.id))
         self.topics = selected

@@ -37,7 +37,7 @@ struct LocalMirrors: NodeCallHandler {
                 followedAt: entry.followedAt
             )
         }
-        let names = Set(call.topics.compactMap { image.topicNames[$0] })
+        let names = Set(call.topics.compactMap { image.topics.names[$0] })
         var reports = statuses.filter { names.contains($0.partition.topic) }.map(MirrorReport.init)
         switch call.step {
         case .status: break
@@ -71,7 +71,7 @@ struct LocalMirrors: NodeCallHandler {
 
     /// Without the partitions of an earlier topic of the same name, which a shard may still have.
     func statuses(of link: KafkaUUID? = nil, in image: MetadataImage) async -> [MirrorStatus] {
-        await mirrors.statuses(of: link).filter { image.topicNames[$0.topicID] != nil }
+        await mirrors.statuses(of: link).filter { image.topics.names[$0.topicID] != nil }
     }
 
     /// A sentence for each cause.

@@ -173,7 +173,7 @@ final class CompactionPlanner {
         #endif
         // An undo has turned compaction off, and this replica is yet to be reconfigured.
         guard let topic = image.storedTopic(partition.topicID),
-            image.clusterConfiguration(of: topic).compaction != nil
+            TopicConfigurationResolver(image).clusterConfiguration(of: topic).compaction != nil
         else { return .zero }
         #if CHRONIK_PLANT
         if PlantedMistake.inForce == .compactionBeforeCopy { return wanted }

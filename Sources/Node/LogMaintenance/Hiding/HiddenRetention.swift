@@ -78,7 +78,11 @@ final class HiddenRetention: PartitionObserver, @unchecked Sendable {
             drop(in: partition, before: configuration.start(of: partition.log, now: now, expires))
         }
         hide(in: partition, from: beforeDrop, under: \.shortensRetention) { image, topic in
-            image.clusterConfiguration(of: topic).start(of: partition.log, now: now, expires)
+            TopicConfigurationResolver(image).clusterConfiguration(of: topic).start(
+                of: partition.log,
+                now: now,
+                expires
+            )
         }
     }
 
@@ -88,7 +92,7 @@ final class HiddenRetention: PartitionObserver, @unchecked Sendable {
             let start = partition.startAfterTiering, start > partition.log.visibleStartOffset
         else { return }
         hide(in: partition, under: \.endsTiering) { image, topic in
-            image.tieringEnd(of: topic).flatMap {
+            TieringEndRules(image).tieringEnd(of: topic).flatMap {
                 partition.log.startAfterTiering(bytes: $0.bytes, milliseconds: $0.milliseconds)
             } ?? .zero
         }

@@ -48,7 +48,7 @@ final class KeptRecordDrops: @unchecked Sendable {
         )
         conditions.set(key, to: condition)
         warningEnd?.cancel()
-        let retention = localNode.published.read { $0.undoRetention }
+        let retention = localNode.published.read { UndoPolicy($0).retention }
         warningEnd = loop.schedule(in: min(retention, 1 << 40).inNanoseconds) {
             conditions.set(key, to: nil)
         }

@@ -56,7 +56,11 @@ package actor CurrentConfigurations: LoopActor {
         of topic: MetadataImage.Topic,
         in image: MetadataImage
     ) -> EffectiveTopicConfiguration {
-        image.configuration(of: topic, on: nodeID, staticBroker: staticConfigs)
+        TopicConfigurationResolver(image).configuration(
+            of: topic,
+            on: nodeID,
+            staticBroker: staticConfigs
+        )
     }
 
     private func readImage() async -> MetadataImage? {

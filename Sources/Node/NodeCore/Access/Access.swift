@@ -190,13 +190,13 @@ package struct Access: Sendable {
 
     /// The name under which to authorize a topic id; an id's name never changes.
     package func topicName(of id: KafkaUUID) -> String? {
-        subject?.control.authorizer.published.read { $0.topicNames[id] }
+        subject?.control.authorizer.published.read { $0.topics.names[id] }
     }
 
     /// Whether retention waits for the share group, or the client may configure it so.
     package func mayHoldRetention(through group: String) -> Bool {
         allows(.alterConfigs, on: .group(group))
-            || subject?.control.authorizer.published.current
+            || subject.map { GroupConfigurationResolver($0.control.authorizer.published.current) }?
                 .shareGroupConfiguration(group, staticBroker: [:]).usesQueueSettings == true
     }
 

@@ -100,7 +100,7 @@ final class HealthCheck: NodeCallHandler {
             let cached = view.cachedWrites
             let others = view.conditions(.warning) + view.oneReplica + view.twoReplicas
             let warnings = cached.compactMap { $0.warning(at: now) } + others
-            let ofUndo = view.keptTopicWarnings + view.image.earlyEndWarnings(at: now)
+            let ofUndo = view.keptTopicWarnings + EarlyEnds(view.image).warnings(at: now)
             return (warnings + ofUndo, cached, view.dependencies(of: issues))
         }
         let unlisted = view.reports.values.reduce(0) { $0 + $1.unlistedDamage }

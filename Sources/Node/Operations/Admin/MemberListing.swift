@@ -58,7 +58,7 @@ struct MemberListing: NodeCallHandler {
                     isVoter: voters.contains(id),
                     isAlive: cluster.network == nil ? isReady : cluster.isLive(id),
                     isDraining: broker?.isDraining ?? false,
-                    isCordoned: image.isCordoned(id),
+                    isCordoned: image.entityConfigs.isCordoned(id),
                     isEmptied: image.balancer.emptied.contains(id),
                     hasFailedDisk: cluster.localNode.failedDisks.contains(id),
                     version: id == cluster.nodeID ? version : releases[id],

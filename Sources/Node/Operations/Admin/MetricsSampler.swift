@@ -77,7 +77,7 @@ final class MetricsSampler: Sendable {
                 )
             )
             values.lossTimes = losses.sorted { $0.key < $1.key }.compactMap { group, recorded in
-                view.image.name(ofGroup: group).map { ($0, recorded.time) }
+                view.image.topics.name(ofGroup: group).map { ($0, recorded.time) }
             }
             samples.set(values)
             clientSeries.update()

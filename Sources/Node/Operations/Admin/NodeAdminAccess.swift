@@ -100,7 +100,7 @@ package final class NodeAdminAccess: AdminAccess {
     package func mayDescribeEveryTopic(_ client: ClientIdentity) -> Bool {
         let permissions = authorizer.permissions(of: client)
         if case .everything = permissions { return true }
-        return authorizer.published.current.topicNames.values.allSatisfy {
+        return authorizer.published.current.topics.names.values.allSatisfy {
             permissions.operations(on: .topic, $0).contains(.describe)
         }
     }

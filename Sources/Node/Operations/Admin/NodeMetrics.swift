@@ -61,7 +61,7 @@ package enum NodeMetrics {
             Double(published.current.topicCount)
         }
         registry.sampled("chronik_partitions", "Partitions in the cluster.", kind: .gauge) {
-            Double(published.current.livePartitionCount)
+            Double(KeptTopics(published.current).livePartitionCount)
         }
         registry.sampled(
             "chronik_leader_partitions",
@@ -69,7 +69,7 @@ package enum NodeMetrics {
             kind: .gauge
         ) {
             let image = published.current
-            return Double(leaders.groups.led.count { !image.isKept(group: $0) })
+            return Double(leaders.groups.led.count { !image.topics.isKept(group: $0) })
         }
     }
 }

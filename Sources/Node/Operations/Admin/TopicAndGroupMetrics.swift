@@ -230,7 +230,8 @@ struct SeriesSet: Sendable {
             }
             let partition = image.topic(status.topic)?.partitions[checked: status.partition]
             let preferred =
-                partition.flatMap(image.preferredLeader)?.rawValue ?? status.replicas.first
+                partition.flatMap(PlacementRules(image).preferredLeader)?.rawValue
+                ?? status.replicas.first
             let isPreferred = status.leader == preferred
             series.append((.partitionLeaderIsPreferred, .init(labels, isPreferred ? 1 : 0)))
             series.append((.partitionReplicas, .init(labels, Double(replicas))))

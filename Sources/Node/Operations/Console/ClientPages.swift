@@ -24,7 +24,7 @@ struct ClientPages {
             }
             let rows = page.select(matching, sortedBy: \.report.origin.clientID)
             return .object([
-                "subscriptions": .integer(client.image.clientMetricsConfigs.count),
+                "subscriptions": .integer(client.image.entityConfigs.clientMetrics.count),
                 "total": .integer(matching.count), "clients": .array(rows.map(json)),
                 "missing_nodes": .nodes(missing),
             ])

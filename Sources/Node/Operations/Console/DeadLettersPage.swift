@@ -19,7 +19,7 @@ struct DeadLettersPage {
     func topic(of group: String) throws(ConsoleError) -> String? {
         try client.requireDataAccess()
         try client.require(.describeConfigs, on: .group(group), for: .describeConfigs)
-        let configuration = client.image.shareGroupConfiguration(
+        let configuration = GroupConfigurationResolver(client.image).shareGroupConfiguration(
             group,
             staticBroker: client.sources.staticConfigs
         )

@@ -43,7 +43,7 @@ struct GroupPages {
                 let id = group.summary.id
                 guard isWanted(id), access.allows(.describe, on: .group(id)) else { return nil }
                 let offsets = group.offsets.filter {
-                    guard let name = client.image.name(ofGroup: $0.raftGroupID)?.topic else {
+                    guard let name = client.image.topics.name(ofGroup: $0.raftGroupID)?.topic else {
                         return false
                     }
                     return access.isVisible(name)

@@ -110,7 +110,7 @@ struct TopicPages {
                 "topic": figures.json(of: figures.row(of: topic), maxGroups: 100),
                 "partitions": .array(partitions), "configuration": configuration,
                 "may_read": .bool(mayRead), "may": rights, "history": samples,
-                "has_table": .bool(client.image.hasOrAwaitsTable(topic)),
+                "has_table": .bool(TopicTables(client.image).hasOrAwaitsTable(topic)),
                 "missing_nodes": .nodes(
                     client.missingNodes(of: [topic], found: figures.partitions)
                 ),

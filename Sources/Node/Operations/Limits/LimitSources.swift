@@ -67,11 +67,11 @@ package struct LimitSources: Sendable {
         case .transactionalIDs: fullest(await transactions.readAll { $0.idUsage })
         case .openTransactions: fullest(await transactions.readAll { $0.openUsage })
         case .schemaContexts: registry.contextUsage
-        case .partitions: image.map { ($0.livePartitionCount, maxPartitions) }
+        case .partitions: image.map { (KeptTopics($0).livePartitionCount, maxPartitions) }
         case .groupConfigurations:
-            image.map { ($0.configuredGroupCount, GroupConfigurationKey.maxGroups) }
-        case .securityRecords: image.map { ($0.securityRecordCount, SecurityLimits.maxRecords) }
-        case .securityBytes: image.map { ($0.securityByteCount, SecurityLimits.maxBytes) }
+            image.map { ($0.entityConfigs.configuredGroupCount, GroupConfigurationKey.maxGroups) }
+        case .securityRecords: image.map { ($0.security.recordCount, SecurityLimits.maxRecords) }
+        case .securityBytes: image.map { ($0.security.byteCount, SecurityLimits.maxBytes) }
         case .quotaEntities: image.map { ($0.quotas.count, QuotaTable.maxEntities) }
         case .delegationTokens:
             image.map { [now = localNode.clusterClock.present] in
@@ -80,7 +80,7 @@ package struct LimitSources: Sendable {
         case .links: image.map { ($0.links.all.count, ClusterLink.maxCount) }
         case .tables: image.map { ($0.tables.count, TableState.maxTables) }
         case .metricsSubscriptions:
-            image.map { ($0.clientMetricsConfigs.count, ClientMetricsSubscription.maxCount) }
+            image.map { ($0.entityConfigs.clientMetrics.count, ClientMetricsSubscription.maxCount) }
         case .purges: image.map { ($0.undo.inProgress.count, UndoState.maxActs) }
         case .schemaBytes: registry.byteUsage
         case .producersMemory: usage(of: memory.producers)

@@ -102,7 +102,7 @@ package final class ClusterStatistics: NodeCallHandler {
         return await worker.run {
             var all: [TopicPartition: PartitionStatistics] = [:]
             for (node, group, replica) in found {
-                guard let id = image.name(ofGroup: group) else { continue }
+                guard let id = image.topics.name(ofGroup: group) else { continue }
                 all[id, default: PartitionStatistics()].replicas[node] = replica
             }
             return all
@@ -246,7 +246,7 @@ package final class ClusterStatistics: NodeCallHandler {
                     return GroupLag(summary: group.summary, partitions: partitions)
                 }
                 let partitions = group.offsets.compactMap { offset in
-                    image.name(ofGroup: offset.raftGroupID).map {
+                    image.topics.name(ofGroup: offset.raftGroupID).map {
                         PartitionLag(
                             id: $0,
                             committedOffset: offset.offset,

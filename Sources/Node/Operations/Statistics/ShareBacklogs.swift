@@ -46,7 +46,7 @@ struct ShareBacklogs: Sendable {
         in image: MetadataImage,
         asking: Bool
     ) async -> [PartitionLag] {
-        let names = group.offsets.compactMap { image.name(ofGroup: $0.raftGroupID) }
+        let names = group.offsets.compactMap { image.topics.name(ofGroup: $0.raftGroupID) }
         let ids = names.map {
             SharePartitionID(topicID: image.topic($0.topic)?.id ?? .zero, partition: $0.partition)
         }

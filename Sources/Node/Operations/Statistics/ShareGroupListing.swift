@@ -19,7 +19,8 @@ package struct ShareGroupListing: ShareGroupDirectory {
         guard isComplete else { return nil }
         let image = published.current
         let started = groups.filter { $0.summary.type == .share }.flatMap(\.offsets)
-        return Set(started.compactMap { image.name(ofGroup: $0.raftGroupID)?.topic }).sorted()
+        return Set(started.compactMap { image.topics.name(ofGroup: $0.raftGroupID)?.topic })
+            .sorted()
     }
 
     package func shareGroups(reading topic: String) async -> (ids: [String], isComplete: Bool) {

@@ -45,7 +45,8 @@ package struct TableAPI: TableBackend {
         let image = cluster.image
         let (total, shown) = await worker.run {
             let topics = image.sortedTopics.filter {
-                image.hasOrAwaitsTable($0) && rights.may(.describe, on: .topic($0.name))
+                TopicTables(image).hasOrAwaitsTable($0)
+                    && rights.may(.describe, on: .topic($0.name))
                     && page.matches($0.name)
             }
             return (topics.count, page.select(topics, sortedBy: \.name))
@@ -156,12 +157,5 @@ package struct TableAPI: TableBackend {
             throw ConsoleError(code: error.code.rawValue, message: error.message)
                 ?? ConsoleError(500, error.message)
         }
-    }
-}
-
-extension MetadataImage {
-    /// Whether the topic has a table, or its `iceberg.mode` asks for one.
-    func hasOrAwaitsTable(_ topic: Topic) -> Bool {
-        topic.writesTable || tables.live(of: topic.id) != nil
     }
 }

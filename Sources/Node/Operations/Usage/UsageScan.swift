@@ -107,7 +107,7 @@ struct UsageScan {
     ) throws(FileError) -> [NodeUsage.Topic] {
         let partitions = try names(in: root + "/topics").compactMap(TopicPartition.init(directory:))
         let directories = Dictionary(grouping: partitions, by: \.topic).map {
-            (prefix: $0, partitions: $1, stored: image.storedTopic(inDirectory: $0))
+            (prefix: $0, partitions: $1, stored: image.topics.storedTopic(inDirectory: $0))
         }.sorted { $0.prefix < $1.prefix }
         var formerNames: [KafkaUUID?: String] = [:]
         for act in image.undo.all { formerNames[act.holdingTopicID] = act.topic }

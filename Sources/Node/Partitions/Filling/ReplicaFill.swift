@@ -157,7 +157,10 @@ extension PartitionShard {
         let fills = await fills(of: group, on: followers + [nodeID])
         guard let own = fills[nodeID] else { return }
         let whole = followers.filter { fills[$0]?.leadsBefore(own) == true }
-        for node in localNode.published.current.preferredLeaders(among: whole, ofGroup: group) {
+        for node in PlacementRules(localNode.published.current).preferredLeaders(
+            among: whole,
+            ofGroup: group
+        ) {
             guard await !isMoreDamaged(node, of: partition.id),
                 await !isMoreTrimmed(node, of: group)
             else { continue }

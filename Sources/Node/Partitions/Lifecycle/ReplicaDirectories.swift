@@ -40,7 +40,7 @@ package struct ReplicaDirectories: Sendable {
 
     /// Whether the election of a survivor excluded this node's replica.
     package func isStale(_ id: TopicPartition) -> Bool {
-        let partition = localNode.published.current.partition(inDirectory: id)
+        let partition = localNode.published.current.topics.partition(inDirectory: id)
         return partition?.assignment.isStale(on: localNode.replicaID.node) == true
     }
 
@@ -101,9 +101,9 @@ package struct ReplicaDirectories: Sendable {
         var isExplained = owner == .unnamed
         if case .topic(let text) = owner, let topicID = KafkaUUID(text) {
             let isMoved =
-                image.storedTopic(inDirectory: id.topic)?.id == topicID
-                && image.partition(inDirectory: id) != nil
-            isExplained = isMoved || image.removedTopics.contains(topicID)
+                image.topics.storedTopic(inDirectory: id.topic)?.id == topicID
+                && image.topics.partition(inDirectory: id) != nil
+            isExplained = isMoved || image.topics.removed.contains(topicID)
         }
         guard isExplained else {
             await quarantine(id, .unknown)

@@ -44,7 +44,7 @@ package final class LocalNode: Sendable {
 
     /// The dynamic value that currently overrides a setting of this node, if any.
     package func dynamicValue(of setting: DynamicSetting) -> Int? {
-        published.read { $0.number(of: setting, on: leaders.nodeID) }
+        published.read { $0.entityConfigs.number(of: setting, on: leaders.nodeID) }
     }
 
     func featureLevel() -> FeatureLevel { published.read { $0.featureLevel } }

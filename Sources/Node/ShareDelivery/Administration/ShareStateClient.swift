@@ -119,7 +119,7 @@ package final class ShareStateClient: Sendable {
         let image = localNode.published.current
         for (index, id) in partitions.enumerated() {
             do throws(ShareError) {
-                let partition = try image.partition(id, in: image.storedTopic(id.topicID))
+                let partition = try id.resolve(in: image.storedTopic(id.topicID))
                 guard let node = localNode.leaders.leader(of: partition, in: image) else {
                     throw ShareError(.leaderNotAvailable)
                 }
@@ -154,19 +154,15 @@ package final class ShareStateClient: Sendable {
     }
 }
 
-extension MetadataImage {
-    package func partition(_ id: SharePartitionID) throws(ShareError) -> Partition {
-        try partition(id, in: topic(id.topicID))
-    }
-
-    fileprivate func partition(
-        _ id: SharePartitionID,
-        in topic: Topic?
-    ) throws(ShareError) -> Partition {
+extension SharePartitionID {
+    /// Finds the partition in `topic`, which the caller has looked up by ``topicID``.
+    package func resolve(
+        in topic: MetadataImage.Topic?
+    ) throws(ShareError) -> MetadataImage.Partition {
         guard let topic else { throw ShareError(.unknownTopicId) }
-        guard topic.partitions.indices.contains(Int(id.partition)) else {
+        guard topic.partitions.indices.contains(Int(partition)) else {
             throw ShareError(.unknownTopicOrPartition)
         }
-        return topic.partitions[Int(id.partition)]
+        return topic.partitions[Int(partition)]
     }
 }

@@ -201,7 +201,7 @@ struct ShareStateServer: NodeCallHandler {
         return partition.log.shares.groups[group] != nil
             && context.configurations[group].usesQueueSettings
             && context.localNode.published.read {
-                $0.featureLevel >= .level5 && $0.undoRetention > 0
+                $0.featureLevel >= .level5 && UndoPolicy($0).retention > 0
             }
     }
 

@@ -69,7 +69,9 @@ final class DeadLetterSink: NodeCallHandler {
 
     /// Where the letters of a source partition go; creates the topic if the cluster allows that.
     func target(named name: String, forPartition source: Int32) async throws(ShareError) -> Target {
-        if localNode.published.read({ $0.topic(name) == nil && $0.createsDeadLetterTopics }) {
+        if localNode.published.read({
+            $0.topic(name) == nil && DeadLetterSettings($0).createsTopics
+        }) {
             try await create(name)
         }
         let image = localNode.published.current

@@ -32,6 +32,9 @@ package final class ShareConfigurations: Sendable {
     }
 
     func resolve(_ group: String, in image: MetadataImage) -> ShareGroupConfiguration {
-        image.shareGroupConfiguration(group, staticBroker: staticConfigs)
+        GroupConfigurationResolver(image).shareGroupConfiguration(
+            group,
+            staticBroker: staticConfigs
+        )
     }
 }

@@ -32,7 +32,7 @@ struct RemovalDemand {
         if configuration.undo.retention != nil, case let image = localNode.published.current,
             let topic = image.storedTopic(partition.topicID)
         {
-            let cluster = image.clusterConfiguration(of: topic)
+            let cluster = TopicConfigurationResolver(image).clusterConfiguration(of: topic)
             limits.append((cluster.retentionBytes, cluster.retentionMilliseconds))
         }
         let own = log.remote.isTiered ? nil : configuration.ownRetention

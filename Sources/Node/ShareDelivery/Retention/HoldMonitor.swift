@@ -162,7 +162,7 @@ final class HoldMonitor: @unchecked Sendable {
         let partition = held.partition
         guard partition.configuration == held.configuration else { return }
         let current = image.storedTopic(partition.topicID).map {
-            image.configuration(
+            TopicConfigurationResolver(image).configuration(
                 of: $0,
                 on: context.localNode.leaders.nodeID,
                 staticBroker: staticConfigs

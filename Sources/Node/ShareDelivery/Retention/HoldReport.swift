@@ -33,7 +33,7 @@ final class HoldReport {
         let (clock, published) = (context.localNode.clusterClock, context.localNode.published)
         context.localNode.conditions.sample { [yielded] in
             guard let (partition, time) = yielded.last.withLock({ $0 }),
-                clock.now - time < published.read({ $0.undoRetention })
+                clock.now - time < published.read({ UndoPolicy($0).retention })
             else { return nil }
             let message =
                 "the disk was low on free space, and overdue jobs of a deleted or reset queue were"

@@ -118,7 +118,7 @@ final class QueueRetention: PartitionObserver, RecordHold, @unchecked Sendable {
         let published = context.localNode.published
         if case let version = published.version, queuesExist?.version != version {
             let image = published.current
-            let exist = image.configuredGroups.contains {
+            let exist = image.entityConfigs.configuredGroups.contains {
                 context.configurations.resolve($0, in: image).usesQueueSettings
             }
             queuesExist = (version, exist)

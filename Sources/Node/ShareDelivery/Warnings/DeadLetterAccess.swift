@@ -29,11 +29,11 @@ struct DeadLetterAccess: Sendable {
     ) throws(ShareError) -> [ShareUpdate] {
         guard authorizer.enforcesAcls else { return owed }
         let image = authorizer.published.current
-        guard image.deadLetterTopic(of: group) == target else {
+        guard DeadLetterSettings(image).topic(of: group) == target else {
             throw ShareError(.requestTimedOut, "the group's dead-letter topic has just changed")
         }
         guard let reason = lack(of: group, on: source, in: image) else { return owed }
-        guard !image.deadLettersRequireRead else {
+        guard !DeadLetterSettings(image).requiresRead else {
             throw ShareError(
                 .topicAuthorizationFailed,
                 "\(DeadLetterKeys.requireReadName) is true, and \(reason)"
@@ -51,17 +51,17 @@ struct DeadLetterAccess: Sendable {
 
     func warning(of group: String, reading source: String, in image: MetadataImage) -> QueueWarning?
     {
-        guard let target = image.deadLetterTopic(of: group), authorizer.enforcesAcls,
+        guard let target = DeadLetterSettings(image).topic(of: group), authorizer.enforcesAcls,
             let reason = lack(of: group, on: source, in: image)
         else { return nil }
         let predicate =
-            image.deadLettersRequireRead
+            DeadLetterSettings(image).requiresRead
             ? "writes no dead letters to \(target), since" : "sends dead letters to \(target), but"
         return QueueWarning(.lettersWithoutRead, of: group, in: source, "\(predicate) \(reason)")
     }
 
     private func lack(of group: String, on source: String, in image: MetadataImage) -> String? {
-        guard let authors = image.deadLetterAuthors(of: group) else {
+        guard let authors = DeadLetterSettings(image).authors(of: group) else {
             return
                 "the principal that configured the dead letters is unknown, and needs Read on the topic"
                 + " \(source); \(Self.remedy), at feature level 4, or at 6 for a login with groups"

@@ -11,12 +11,19 @@ package struct QueueInspector: Sendable {
     /// Without topics, returns the warnings for a topic with the cluster's defaults.
     package func warnings(of group: String, topics: [String]) -> [QueueWarning] {
         let (image, access) = (authorizer.published.current, DeadLetterAccess(authorizer))
-        return image.queueWarnings(of: group, topics: topics, staticBroker: staticConfigs)
+        return QueueAudit(image).queueWarnings(
+            of: group,
+            topics: topics,
+            staticBroker: staticConfigs
+        )
             + topics.compactMap { access.warning(of: group, reading: $0, in: image) }
     }
 
     package func warnings(ofDeadLetterTopicOf group: String) -> [QueueWarning] {
-        authorizer.published.current.deadLetterTopicWarnings(of: group, staticBroker: staticConfigs)
+        QueueAudit(authorizer.published.current).deadLetterTopicWarnings(
+            of: group,
+            staticBroker: staticConfigs
+        )
     }
 }
 

@@ -71,7 +71,7 @@ final class PointVersions {
                 let image = try await root.readMetadata(from: bucket.reader).image
                 var point = Point(time: root.time)
                 for table in image.tables.all {
-                    point.heads[table.folder] = image.publishedHead(of: table)
+                    point.heads[table.folder] = TopicTables(image).publishedHead(of: table)
                     if !table.keepsRows { point.deleted.insert(table.folder) }
                 }
                 points[id] = point

@@ -28,9 +28,9 @@ struct Publication {
         try await folder.list(PublishedMetadata.folder) { keys += $0 }
         // A version is published after its commit, so this image has all that the listing has.
         let image = try await cluster.metadata.linearizableImage()
-        let head = image.tables[name].flatMap(image.publishedHead(of:))
+        let head = image.tables[name].flatMap(TopicTables(image).publishedHead(of:))
         let later = keys.filter { PublishedMetadata.version(ofKey: $0) ?? 0 > head?.number ?? 0 }
-        if !later.isEmpty, let table = image.tables[name], image.isVisible(table) {
+        if !later.isEmpty, let table = image.tables[name], TopicTables(image).isVisible(table) {
             // The later versions are the only evidence of the rollback.
             try await folder.confirmDeletion()
             var progress = table.progress
@@ -51,16 +51,5 @@ struct Publication {
         }
         try await folder.delete(later)
         return head
-    }
-}
-
-extension MetadataImage {
-    /// `nil` if readers must not find the table, because it or its topic is deleted.
-    package func publishedHead(of table: TopicTable) -> TableVersion? {
-        isVisible(table) ? table.progress.head : nil
-    }
-
-    fileprivate func isVisible(_ table: TopicTable) -> Bool {
-        table.state == .live && topic(table.topicID) != nil
     }
 }

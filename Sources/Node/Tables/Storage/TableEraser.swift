@@ -146,7 +146,9 @@ package final class TableEraser: NodeCallHandler, @unchecked Sendable {
     ///
     /// Once registered, they are erased like any other, and no new table takes their folders.
     private func registerForgottenTables(for act: UndoAct) async throws {
-        guard stores.bucket != nil, cluster.image.mayHaveForgottenTables else { return }
+        guard stores.bucket != nil, TopicTables(cluster.image).mayHaveForgottenTables else {
+            return
+        }
         let prefix = TopicTable.folderPrefix(ofTopic: act.topic)
         let own = TopicTable.firstFolder(ofTopic: act.topic, id: act.topicID)
         var names: Set<String> = []

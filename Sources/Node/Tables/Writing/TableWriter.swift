@@ -76,7 +76,7 @@ final class TableWriter: @unchecked Sendable {
 
     private func unpublished(in image: MetadataImage) -> [TopicTable] {
         image.tables.all(of: topicID).filter {
-            $0.keepsRows && published[$0.folder] != .some(image.publishedHead(of: $0))
+            $0.keepsRows && published[$0.folder] != .some(TopicTables(image).publishedHead(of: $0))
         }
     }
 

@@ -92,7 +92,7 @@ package struct Eraser: NodeCallHandler {
     func isTiered(_ act: UndoAct) -> Bool { isTiered(act.holdingTopicID) }
 
     func isTiered(_ topicID: KafkaUUID) -> Bool {
-        cluster.image.mayHaveObjects(topicID, staticBroker: staticConfigs)
+        TieringEndRules(cluster.image).mayHaveObjects(topicID, staticBroker: staticConfigs)
     }
 
     /// Advances the erasure of acts that are being purged; any node may call it, at any time.

@@ -15,7 +15,8 @@ struct PurgedTieringEnd: Sendable {
     /// Why the log still has records that the end of tiering deletes; `nil` if it has none.
     func obstacle(in log: PartitionLog) -> String? {
         let image = published.current
-        guard var kept = image.storedTopic(topicID).flatMap(image.tieringEnd) else { return nil }
+        guard var kept = image.storedTopic(topicID).flatMap(TieringEndRules(image).tieringEnd)
+        else { return nil }
         let later = image.undo.acts(of: topicID).filter { $0.movesStart && !$0.isPurging }
         // What a later act takes by lowering the local retention is not purged.
         if let previous = later.first(where: \.endsTiering)?.previousValues {

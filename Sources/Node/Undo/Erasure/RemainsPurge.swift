@@ -39,7 +39,7 @@ package struct RemainsPurge: Sendable {
     ) async throws(MetadataError) -> Plan? {
         let image = try await cluster.metadata.linearizableImage()
         guard isAvailable, InternalTopic(rawValue: name) == nil else { return nil }
-        var targets = image.remains(named: name).map {
+        var targets = RemovedTopics(image).remains(named: name).map {
             ErasureTarget(topicID: $0.topicID, isTiered: $0.place == .disksAndBucket)
         }
         var details =
@@ -55,7 +55,7 @@ package struct RemainsPurge: Sendable {
             details.append("Its deleted table.")
         }
         var warnings: [String] = []
-        if image.hasForgottenTopics || searchingBucket {
+        if RemovedTopics(image).hasForgottenTopics || searchingBucket {
             let hasBucket = image.bucketClaim != nil
             targets.append(ErasureTarget(topicID: nil, isTiered: searchingBucket && hasBucket))
             details.append("Any earlier topic of that name that the cluster has no record of.")
@@ -67,13 +67,13 @@ package struct RemainsPurge: Sendable {
             }
         }
         if targets.allSatisfy({ $0.topicID == nil }), image.topic(name) == nil,
-            !image.undo.all.contains(where: { image.name(of: $0) == name })
+            !image.undo.all.contains(where: { KeptTopics(image).topicName(of: $0) == name })
         {
             warnings.append(
                 "The cluster knows no topic and no deletion of this name; check its spelling."
             )
         }
-        let acts = image.acts(erasing: targets, named: name, at: 0)
+        let acts = RemovedTopics(image).acts(erasing: targets, named: name, at: 0)
         // A purge of records needs an ACL on the topic itself; one on the cluster is not enough.
         guard let main = acts.first(where: \.movesStart) ?? acts.first else { return nil }
         var shown = UndoPlan(

@@ -115,7 +115,7 @@ struct StrayFiles: Sendable {
                         isNamed
                         || subject.names.contains { id.topic == "\($0.prefix(200))~\(owner)" }
                     // Without a recorded deletion, the directory may be the last copy of a topic.
-                    isOwn = isNamed && image.removedTopics.contains(ownerID)
+                    isOwn = isNamed && image.topics.removed.contains(ownerID)
                 } else {
                     guard owner == "\(subject.topicID)" else { continue }
                     isOwn = true

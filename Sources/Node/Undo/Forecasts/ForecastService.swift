@@ -61,7 +61,7 @@ package struct ForecastService: Sendable {
         case .deleteTable(let table): request = .table(.delete(folder: table.folder))
         case .deleteRecords(let name):
             // Below feature level 4 the controller has no such command.
-            if let reason = image.reasonToKeepNothing(of: nil) {
+            if let reason = UndoPolicy(image).reasonToKeepNothing(of: nil) {
                 return forecast.outcomes = [(.topic(name), .final(reason))]
             }
             let node = cluster.nodeID
@@ -75,7 +75,7 @@ package struct ForecastService: Sendable {
         case .configureGroup(let id, let changes):
             request = .alterEntityConfigs(.group(id), changes, validateOnly: false)
         case .changeGroups(let ids):
-            forecast.retention = image.undoRetention
+            forecast.retention = UndoPolicy(image).retention
             forecast.outcomes = zip(ids, await outcomes(of: ids, in: image)).map {
                 (.group($0), $1)
             }
@@ -83,7 +83,9 @@ package struct ForecastService: Sendable {
         }
         let settings = await cluster.metadata.controllerSettings
         let trial = try ActTrial(request, on: image, settings: settings, at: forecast.time)
-        (forecast.retention, forecast.displaced) = (trial.image.undoRetention, trial.displaced)
+        (forecast.retention, forecast.displaced) = (
+            UndoPolicy(trial.image).retention, trial.displaced
+        )
         // Both surveys may wait for a node, and the admin port has a deadline.
         let counted = trial.reductions.filter { $0.movesStart || $0.beginsCompaction }
         let splits = Task(executorPreference: cluster.loop) { await losses.ask(about: counted) }
@@ -132,7 +134,7 @@ package struct ForecastService: Sendable {
     }
 
     private func outcomes(of groups: [String], in image: MetadataImage) async -> [Outcome] {
-        if let reason = image.reasonToKeepNothing(of: nil) {
+        if let reason = UndoPolicy(image).reasonToKeepNothing(of: nil) {
             return groups.map { _ in .final(reason) }
         }
         let nodes = cluster.nodeIDs
@@ -152,7 +154,10 @@ package struct ForecastService: Sendable {
             case .lacksMemory: return .atRisk("the group's coordinator is short of memory")
             case .manyActs: return .atRisk("the group is near its limit of acts")
             case .enough:
-                let isQueue = image.shareGroupConfiguration(id, staticBroker: [:]).usesQueueSettings
+                let isQueue = GroupConfigurationResolver(image).shareGroupConfiguration(
+                    id,
+                    staticBroker: [:]
+                ).usesQueueSettings
                 return isQueue ? ofJobs.max() ?? .kept : .kept
             }
         }

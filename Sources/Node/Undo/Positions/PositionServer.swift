@@ -48,7 +48,7 @@ struct PositionServer: NodeCallHandler {
     func respond(to request: PositionRequest) async -> [PositionResponse] {
         let act = await act(of: request)
         if case .save(let moves) = request, await !knowsActs(of: moves) { return [] }
-        let wanted = cluster.image.offsetsPartitions(of: request.group)
+        let wanted = Self.offsetsPartitions(of: request.group, in: cluster.image)
         let leaders = await groups.currentLeaders().filter { wanted.contains($0.partition) }
         let listBytes = Self.maxListBytes / max(1, leaders.count)
         let responses = await cluster.loop.mapInTasks(leaders) {
@@ -296,12 +296,12 @@ struct PositionServer: NodeCallHandler {
         guard case .undo(let failure) = await leader.request(body) else { return nil }
         return PositionResponse(partition: leader.partition, failure: failure)
     }
-}
 
-extension MetadataImage {
     /// The partition of `__consumer_offsets` that has the group, or all of them; none without that topic.
-    func offsetsPartitions(of group: String?) -> Range<Int32> {
-        let count = Int32(topic(InternalTopic.consumerOffsets.rawValue)?.partitions.count ?? 0)
+    static func offsetsPartitions(of group: String?, in image: MetadataImage) -> Range<Int32> {
+        let count = Int32(
+            image.topic(InternalTopic.consumerOffsets.rawValue)?.partitions.count ?? 0
+        )
         guard let group, count > 0 else { return 0..<count }
         let index = OffsetsPartitioner.partition(of: group, count: count)
         return index..<index + 1

@@ -219,7 +219,7 @@ package final class SavedPositions: Sendable {
         within timeout: Nanoseconds = readTimeout
     ) async -> (responses: [PositionResponse], isComplete: Bool) {
         let image = cluster.image
-        let wanted = image.offsetsPartitions(of: request.group)
+        let wanted = PositionServer.offsetsPartitions(of: request.group, in: image)
         guard image.featureLevel >= .level4, !wanted.isEmpty else { return ([], true) }
         let nodes = cluster.nodeIDs.filter(cluster.isLive)
         let all = await cluster.loop.mapInTasks(nodes) {

@@ -6,10 +6,14 @@ import NodeCore
 import Platform
 
 /// The health's warnings about data that was not kept for all of `undo.retention.ms`.
-extension MetadataImage {
+package struct EarlyEnds {
+    private let image: MetadataImage
+
+    package init(_ image: MetadataImage) { self.image = image }
+
     /// One for each act that is final although its time is not over; deleted topics first.
-    package func earlyEndWarnings(at now: ClusterTime) -> [ClusterHealth.Issue] {
-        undo.endedEarly.filter { expiry(of: $0.act) > now }
+    package func warnings(at now: ClusterTime) -> [ClusterHealth.Issue] {
+        image.undo.endedEarly.filter { UndoPolicy(image).expiry(of: $0.act) > now }
             .sorted {
                 ($0.act.priority.rawValue, $0.act.id) > ($1.act.priority.rawValue, $1.act.id)
             }
@@ -19,7 +23,8 @@ extension MetadataImage {
     }
 
     func warning(of dropped: DroppedPositions, at now: ClusterTime) -> NodeCondition? {
-        guard let time = dropped.lastTime, now.rawValue &- time.rawValue < undoRetention.rawValue
+        guard let time = dropped.lastTime,
+            now.rawValue &- time.rawValue < UndoPolicy(image).retention.rawValue
         else {
             return nil
         }
@@ -30,7 +35,9 @@ extension MetadataImage {
     }
 
     func warning(ofIncomplete topics: Set<KafkaUUID>) -> NodeCondition? {
-        let names = topics.compactMap { undo.acts(of: $0).last.map(name(of:)) }.sorted()
+        let names = topics.compactMap {
+            image.undo.acts(of: $0).last.map(KeptTopics(image).topicName(of:))
+        }.sorted()
         guard !names.isEmpty else { return nil }
         return Self.warning(
             "the disk was full, and deleted records of \(String.listing(names)) were dropped early;"

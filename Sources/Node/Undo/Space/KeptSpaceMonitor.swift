@@ -86,7 +86,7 @@ package actor KeptSpaceMonitor: LoopActor, MetadataObserver {
         lastLogged = cluster.image.undo.recentlyEnded.last?.act.id
         let (figures, published) = (figures, cluster.published)
         cluster.localNode.conditions.sample { [clock = cluster.localNode.clusterClock] in
-            published.current.warning(of: droppedPositions, at: clock.now)
+            EarlyEnds(published.current).warning(of: droppedPositions, at: clock.now)
         }
         metrics.sampled(
             "chronik_undo_acts",
@@ -241,7 +241,7 @@ package actor KeptSpaceMonitor: LoopActor, MetadataObserver {
     private func report(_ kept: KeptBytes?) {
         sizes = kept?.byAct ?? [:]
         figures.keptBytes.store(kept?.total ?? 0, ordering: .relaxed)
-        let warning = cluster.image.warning(ofIncomplete: kept?.incomplete ?? [])
+        let warning = EarlyEnds(cluster.image).warning(ofIncomplete: kept?.incomplete ?? [])
         cluster.localNode.conditions.set("undo", to: warning)
     }
 

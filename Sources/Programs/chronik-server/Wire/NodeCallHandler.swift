@@ -70,7 +70,7 @@ final class NodeCallHandler: RaftServiceHandler {
         to group: UInt64
     ) async throws(RaftCallError) -> ForwardWriteResponse {
         try checkCallersAreKnown()
-        let partition = node.image.groups[group]
+        let partition = node.image.topics.groups[group]
         let written: ClusterNode.Written
         do throws(MetadataError) {
             if group == 0 {

@@ -53,7 +53,7 @@ package struct PointContents: Sendable {
     /// The point's topics; one that was created during the cut has no record yet, and so is
     /// complete.
     package func topics(of image: MetadataImage, kept: Bool = false) -> [RecoveryPoint.Topic] {
-        (kept ? image.keptTopics : image.sortedTopics).filter { !$0.isInternal }.map {
+        (kept ? KeptTopics(image).all : image.sortedTopics).filter { !$0.isInternal }.map {
             RecoveryPoint.Topic(
                 name: $0.name,
                 id: $0.id,
@@ -66,6 +66,6 @@ package struct PointContents: Sendable {
 
     package func highestEpoch(in image: MetadataImage) -> LeaderEpoch {
         image.storedTopics.lazy.flatMap(\.partitions).map(\.leadership.epoch)
-            .reduce(max(highestEpoch, image.highestEpochFloor), max)
+            .reduce(max(highestEpoch, image.topics.highestEpochFloor), max)
     }
 }

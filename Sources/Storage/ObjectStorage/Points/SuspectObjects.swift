@@ -16,7 +16,7 @@ package struct PurgedTopic: Sendable, Hashable {
 
     /// Whether the topic was created after a point's metadata was read, and so after its uploads.
     fileprivate func isYounger(than image: MetadataImage) -> Bool {
-        image.storedTopic(id) == nil && !image.removedTopics.contains(id)
+        image.storedTopic(id) == nil && !image.topics.removed.contains(id)
             && act >= image.undo.nextID
     }
 }

@@ -56,7 +56,7 @@ struct SecurityRestoreTests {
         _ = try old.nodes.ask(AlterUserScramCredentialsRequest(setting: ["a-reader"]), version: 0)
         try old.nextPoint()
         let image = old[1].image
-        try #require(image.securityRecordCount == 8)
+        try #require(image.security.recordCount == 8)
         let secrets = image.users.names.flatMap { name in
             [Array(name.utf8)]
                 + image.users.credentials(of: name).flatMap {
@@ -87,7 +87,7 @@ struct SecurityRestoreTests {
         for machine in new.nodes.machines { machine.start() }
         try new.nodes.eventually("all nodes are ready") {
             expectTrue(
-                new.nodes.up.allSatisfy { $0.image.securityRecords == image.securityRecords }
+                new.nodes.up.allSatisfy { $0.image.security.records == image.security.records }
             )
             return new.nodes.up.count == 3
         }
@@ -106,7 +106,7 @@ struct SecurityRestoreTests {
         expectEqual(plan.userCount, 2)
         try new.start(new.nodes.machines)
         let restored = new[1].image
-        expectEqual(restored.withoutUsers.securityRecords, image.withoutUsers.securityRecords)
+        expectEqual(restored.withoutUsers.security.records, image.withoutUsers.security.records)
         expectEqual(restored.users.names, ["first-admin"])
         expectTrue(restored.users.isBootstrapUser("first-admin"))
         #expect(

@@ -201,7 +201,7 @@ struct ConfigRequestTests {
         expectEqual(found.map(\.configSource), [5, 5, 8])
         expectEqual(found.last?.synonyms.map(\.name), [key, "group." + key])
         try expectEqual(Self.replace(with: [:], of: Self.group, "g", in: cluster), ErrorCode.none)
-        #expect(cluster.machine(1).image.configuredGroups.isEmpty)
+        #expect(cluster.machine(1).image.entityConfigs.configuredGroups.isEmpty)
     }
 
     // MARK: Topics

@@ -29,7 +29,7 @@ struct DeadLetterAccessTests {
             try expectEqual(secured.ask(request, version: 1, over: client).errors, [])
             try secured.cluster.eventually("the author") {
                 secured.cluster.up.allSatisfy {
-                    $0.image.deadLetterAuthors(of: "g\(node)")?.map(\.principal)
+                    DeadLetterSettings($0.image).authors(of: "g\(node)")?.map(\.principal)
                         == [AuthorizedCluster.alice]
                 }
             }

@@ -257,13 +257,13 @@ struct SecurityAdminTests {
         }
         _ = cluster.simulation.run(for: .seconds(2))
         expectTrue(try cluster.metadataLog(on: leader(of: cluster)).start > 0)
-        let records = cluster.machine(1).image.securityRecords
+        let records = cluster.machine(1).image.security.records
         expectEqual(records.count, 12)
         cluster.machine(1).kill()
         for machine in [cluster.machine(1), cluster.machine(3)] { machine.start() }
         for machine in cluster.machines {
             try machine.waitReady()
-            expectEqual(machine.image.securityRecords, records)
+            expectEqual(machine.image.security.records, records)
         }
     }
 
@@ -301,11 +301,11 @@ struct SecurityAdminTests {
         ]
         for step in steps {
             try expectEqual(cluster.ask(step, version: 0).results.map(\.errorCode), [0])
-            let records = machine.image.securityRecords
+            let records = machine.image.security.records
             machine.kill()
             machine.start()
             try machine.waitReady()
-            expectEqual(machine.image.securityRecords, records)
+            expectEqual(machine.image.security.records, records)
         }
         #expect(machine.image.users.isEmpty)
     }
@@ -325,7 +325,7 @@ struct SecurityAdminTests {
         try upgrade(cluster.machine(1))
         let result = try cluster.ask(CreateAclsRequest(of: [Self.acl("a")]), version: 3).results[0]
         expectEqual(result.errorMessage?.contains("needs level 2"), true)
-        expectTrue(cluster.up.allSatisfy { $0.image.securityRecords.isEmpty })
+        expectTrue(cluster.up.allSatisfy { $0.image.security.records.isEmpty })
         for machine in cluster.machines.dropFirst() { try upgrade(machine) }
         try cluster.eventually("the user exists") {
             cluster.up.allSatisfy { $0.image.users.isBootstrapUser("root") }

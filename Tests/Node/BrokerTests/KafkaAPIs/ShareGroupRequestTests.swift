@@ -120,7 +120,7 @@ struct ShareGroupRequestTests {
         ]
         try secured.setAcls(others + [AclBinding(.deny, alice, .write, on: .topic, "dlq.g")])
         try expectEqual(secured.ask(request, version: 1).errors, [.topicAuthorizationFailed])
-        #expect(secured.cluster.machine(1).image.configuredGroups.isEmpty)
+        #expect(secured.cluster.machine(1).image.entityConfigs.configuredGroups.isEmpty)
         try secured.setAcls(others)
         try expectEqual(secured.ask(request, version: 1).errors, [])
     }

@@ -82,7 +82,7 @@ struct KeptTopicTests {
 
     private func waitInSync(_ cluster: NodeCluster, on replicas: [NodeID]) throws {
         try cluster.eventually("the kept partition is on \(replicas)") {
-            guard let kept = cluster.up[0].image.keptTopics.first?.partitions.first else {
+            guard let kept = KeptTopics(cluster.up[0].image).all.first?.partitions.first else {
                 return false
             }
             return !kept.assignment.isMoving && kept.leadership.inSync.sorted() == replicas

@@ -120,7 +120,7 @@ final class CachingLedger {
     private func topicPartition(of group: UInt64) -> TopicPartition? {
         topicPartitions[group] =
             topicPartitions[group]
-            ?? world.nodes.lazy.compactMap { $0.image.name(ofGroup: group) }.first
+            ?? world.nodes.lazy.compactMap { $0.image.topics.name(ofGroup: group) }.first
         return topicPartitions[group]
     }
 

@@ -94,7 +94,7 @@ final class MembershipChanges: @unchecked Sendable {
         for node in world.nodes {
             let image = node.image
             let id = NodeID(guest.id)
-            guard image.broker(id) == nil, image.loads[id]?.replicas ?? 0 > 0 else {
+            guard image.broker(id) == nil, image.topics.loads[id]?.replicas ?? 0 > 0 else {
                 continue
             }
             world.report(

@@ -40,7 +40,7 @@ final class LinkOperator: @unchecked Sendable {
     /// The link's topics by some node's metadata; none while no node knows them.
     var topics: [MirroredTopic] {
         guard let image = site.image, let link = image.links[Self.name] else { return [] }
-        let topics = image.topics(of: link)
+        let topics = MirroredTopics(image).all(of: link)
         for known in topics where failures[known.topic.name] == nil {
             guard case .failed(let failure) = known.mirror.state else { continue }
             world.narrate("\(known.topic.name) has failed: \(failure.reason)")

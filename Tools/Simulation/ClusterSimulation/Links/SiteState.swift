@@ -58,7 +58,7 @@ struct SiteState {
         let grants = image.acls.all.filter { $0.permission == .allow }
         // A grant on a group or a transactional id opens nothing without one on a topic.
         let users = Set(grants.filter { $0.resourceType == .topic }.map(\.principal))
-        for record in image.securityRecords {
+        for record in image.security.records {
             switch record {
             case .acl(let acl) where !ignored.contains(acl):
                 let grant: CarriedState.Value =

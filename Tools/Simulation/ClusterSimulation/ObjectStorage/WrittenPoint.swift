@@ -122,7 +122,7 @@ struct WrittenPoint {
     func readSecurity(key: EncryptionKey) async throws(ObjectStoreError) -> [SecurityRecord]? {
         let (image, users) = try await root.readMetadata(from: Copy(objects: objects))
         guard case .records(let records) = users.contents(with: key) else { return nil }
-        return records + image.securityRecords
+        return records + image.security.records
     }
 
     /// Serves whole objects, without a delay or a fault.

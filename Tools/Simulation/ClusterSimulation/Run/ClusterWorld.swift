@@ -504,7 +504,7 @@ final class ClusterWorld: @unchecked Sendable {
         node.noteElection()
         // A copy goes with its act, as a deleted topic does.
         for image in nodes.map(\.image) {
-            guard let id = image.groups[group]?.topicID else { continue }
+            guard let id = image.topics.groups[group]?.topicID else { continue }
             if image.storedTopic(id)?.isKept == true { deletedGroups.insert(group) }
         }
         let now = (node.id, node.incarnation)
@@ -541,7 +541,7 @@ final class ClusterWorld: @unchecked Sendable {
         guard group != MetadataPartition.groupID else { return false }
         return deletedGroups.contains(group)
             || nodes.map(\.newestImage).contains {
-                group < $0.nextGroupID && $0.groups[group] == nil
+                group < $0.nextGroupID && $0.topics.groups[group] == nil
             }
     }
 
@@ -549,7 +549,7 @@ final class ClusterWorld: @unchecked Sendable {
         guard filledDisks.contains(node.id) else {
             return report(.recordNotSettled, "node \(node.id) drops jobs, and its disk is not full")
         }
-        let partition = nodes.lazy.compactMap { $0.image.name(ofGroup: group) }.first
+        let partition = nodes.lazy.compactMap { $0.image.topics.name(ofGroup: group) }.first
         if let partition { jobsDroppedAt[partition] = simulation.clock.monotonicNanoseconds }
     }
 

@@ -49,7 +49,7 @@ final class SecurityMonitor {
 
     /// Whether the nodes hold the same, which includes every acknowledged change.
     func haveConverged(_ nodes: [SimulatedNode]) -> Bool {
-        let states = nodes.map(\.image.securityRecords)
+        let states = nodes.map(\.image.security.records)
         guard nodes.allSatisfy(\.isUp), states.allSatisfy({ $0 == states[0] }),
             ledger.position(of: Self.administered(states[0]), from: ledger.end) != nil
         else { return false }
@@ -59,7 +59,9 @@ final class SecurityMonitor {
 
     func check(_ node: SimulatedNode) {
         guard node.isUp, !world.isOver, !reported.contains(node.id) else { return }
-        let (records, floor) = (Self.administered(node.image.securityRecords), floors[node.id] ?? 0)
+        let (records, floor) = (
+            Self.administered(node.image.security.records), floors[node.id] ?? 0
+        )
         if let position = ledger.position(of: records, from: floor) {
             return raiseFloor(of: node, to: position)
         }

@@ -73,7 +73,7 @@ final class UndoWorkload: @unchecked Sendable {
 
     private func operate(_ number: Int, _ requests: UndoRequests) async throws(Abandoned) {
         let client = requests.client
-        while !world.nodes.contains(where: { $0.image.undoRetention > 0 }) {
+        while !world.nodes.contains(where: { UndoPolicy($0.image).retention > 0 }) {
             guard !world.areProducersEnding, !world.isOver else { return }
             await client.rest(upTo: .milliseconds(300))
         }

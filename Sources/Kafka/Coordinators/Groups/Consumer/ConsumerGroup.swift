@@ -179,5 +179,7 @@ struct ConsumerGroup: ReconciledGroup {
         offered.max { assignorVotes[$0.rawValue] < assignorVotes[$1.rawValue] } ?? .uniform
     }
 
-    func metadataHash(in image: MetadataImage) -> Int64 { image.hash(ofTopics: subscribedTopics) }
+    func metadataHash(in image: MetadataImage) -> Int64 {
+        StableHash.hash(ofTopics: subscribedTopics, in: image)
+    }
 }

@@ -36,11 +36,13 @@ package struct ConsumerGroupSettings: Sendable {
 
     /// These settings, with what the group's own configuration overrides.
     func overridden(for group: String, in image: MetadataImage) -> ConsumerGroupSettings {
-        let own = image.groupConfiguration(group)
+        let own = GroupConfigurationResolver(image).groupConfiguration(group)
         var settings = self
         settings.sessionTimeout = own.sessionTimeout ?? sessionTimeout
         settings.heartbeatInterval = own.heartbeatInterval ?? heartbeatInterval
-        let dynamic = image.number(of: .assignmentInterval, on: nodeID).map { Int32(clamping: $0) }
+        let dynamic = image.entityConfigs.number(of: .assignmentInterval, on: nodeID).map {
+            Int32(clamping: $0)
+        }
         settings.assignmentInterval = own.assignmentInterval ?? dynamic ?? assignmentInterval
         return settings
     }

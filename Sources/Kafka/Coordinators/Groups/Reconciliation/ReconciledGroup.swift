@@ -213,14 +213,12 @@ struct StableHash {
     mutating func add(_ text: String) {
         for byte in text.utf8 { add(UInt64(byte)) }
     }
-}
 
-extension MetadataImage {
     /// Changes when one of the topics is created, deleted, created again or given more partitions.
-    func hash(ofTopics names: some Sequence<String>) -> Int64 {
+    static func hash(ofTopics names: some Sequence<String>, in image: MetadataImage) -> Int64 {
         // A sum, because the topics come in no fixed order.
         let sum = names.reduce(into: UInt64(0)) { sum, name in
-            guard let topic = topic(name) else { return }
+            guard let topic = image.topic(name) else { return }
             var hash = StableHash()
             for word in [topic.id.high, topic.id.low, UInt64(topic.partitions.count)] {
                 hash.add(word)

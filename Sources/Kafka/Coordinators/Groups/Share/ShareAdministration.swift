@@ -249,7 +249,7 @@ struct ShareAdministration {
             // A deletion that is repeated has its act already.
             let isRepeated = stage == .deleting && kind != .reset && kind != .undo
             guard !isRepeated, let topic = image.storedTopic(id.topic) else { continue }
-            let name = image.deletion(of: topic.id)?.topic ?? topic.name
+            let name = image.undo.deletion(of: topic.id)?.topic ?? topic.name
             let partition = PositionAct.PartitionKey(topic: name, id: id)
             act.positions[partition] = stage == nil ? .absent : .awaited
         }

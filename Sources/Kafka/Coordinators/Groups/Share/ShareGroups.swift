@@ -118,7 +118,7 @@ final class ShareGroups {
 
     func configuration(of id: String) -> ShareMembershipConfiguration {
         let settings = context.settings
-        return context.image().shareMembershipConfiguration(
+        return GroupConfigurationResolver(context.image()).shareMembershipConfiguration(
             id,
             on: settings.consumer.nodeID,
             staticBroker: settings.brokerConfigs
@@ -127,8 +127,11 @@ final class ShareGroups {
 
     /// The group's `share.auto.offset.reset`.
     func defaultStart(of id: String) -> ShareStart {
-        context.image().shareGroupConfiguration(id, staticBroker: context.settings.brokerConfigs)
-            .start
+        GroupConfigurationResolver(context.image()).shareGroupConfiguration(
+            id,
+            staticBroker: context.settings.brokerConfigs
+        )
+        .start
     }
 
     /// The group, or with `creating` a new one if the id is free.

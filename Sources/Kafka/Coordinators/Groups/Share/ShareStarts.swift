@@ -70,7 +70,7 @@ struct ShareStarts {
     ///
     /// Only the act of the deletion knows that name, so there is none below feature level 4.
     private func successor(of id: KafkaUUID) -> MetadataImage.Topic? {
-        guard let name = image.deletion(of: id)?.topic, let new = image.topic(name),
+        guard let name = image.undo.deletion(of: id)?.topic, let new = image.topic(name),
             let old = image.storedTopic(id), let state = group.topics[id],
             !state.isReplaced, !state.isDeleting,
             ShareTopic(old).firstRaftGroup < ShareTopic(new).firstRaftGroup

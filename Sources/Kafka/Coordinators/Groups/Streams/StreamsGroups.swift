@@ -85,7 +85,7 @@ final class StreamsGroups: ReconciledGroups {
         of id: String,
         in image: MetadataImage
     ) -> StreamsGroupConfiguration {
-        image.streamsGroupConfiguration(
+        GroupConfigurationResolver(image).streamsGroupConfiguration(
             id,
             on: context.settings.consumer.nodeID,
             staticBroker: context.settings.brokerConfigs

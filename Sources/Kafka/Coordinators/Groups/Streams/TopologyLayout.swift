@@ -34,7 +34,7 @@ struct TopologyLayout {
     init(_ topology: StreamsTopology, in image: MetadataImage) {
         self.topology = topology
         topics = TopicsVersion(image)
-        metadataHash = image.hash(ofTopics: topology.requiredTopics)
+        metadataHash = StableHash.hash(ofTopics: topology.requiredTopics, in: image)
         let existing = { (name: String) in image.topic(name).map { Int32($0.partitions.count) } }
         do {
             try countPartitions(existing)

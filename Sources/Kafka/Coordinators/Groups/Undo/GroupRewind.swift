@@ -170,12 +170,12 @@ package struct GroupRewind {
     /// The topic's name, or the one that it had when it was deleted.
     private func name(of id: KafkaUUID) -> String {
         let image = context.image()
-        return image.topic(id)?.name ?? image.deletion(of: id)?.topic ?? ""
+        return image.topic(id)?.name ?? image.undo.deletion(of: id)?.topic ?? ""
     }
 
     private func positions(of group: String, in id: KafkaUUID, named name: String) -> Positions {
         let kept = shard.history.kept.slots(of: group, in: id)
-        if !kept.isEmpty, let deletion = context.image().deletion(of: id) {
+        if !kept.isEmpty, let deletion = context.image().undo.deletion(of: id) {
             return Positions(slots: kept, deletion: deletion.id)
         }
         let live = shard.offsets.table.groups[group]?[name] ?? [:]

@@ -124,7 +124,8 @@ final class KeptOffsets {
             for entry in (topics[name] ?? [:]).values.lazy.flatMap(\.entries) {
                 // An offset without an id is older than undo, and so than the first deletion.
                 let known = entry.offset.topicID
-                let id = known == .zero ? image.keptTopics(formerlyNamed: name).first?.id : known
+                let id =
+                    known == .zero ? KeptTopics(image).all(formerlyNamed: name).first?.id : known
                 if let id, acts[id] == nil {
                     acts[id] = .some(act(keeping: id, named: name, image))
                 }
@@ -140,7 +141,8 @@ final class KeptOffsets {
 
     /// The deletion under which the topic's offsets must leave this name.
     private func act(keeping id: KafkaUUID, named name: String, _ image: MetadataImage) -> Int64? {
-        guard let deletion = image.deletion(of: id), deletion.state != .undoing(name: name) else {
+        guard let deletion = image.undo.deletion(of: id), deletion.state != .undoing(name: name)
+        else {
             return nil
         }
         guard let status = statuses[id] else { return deletion.id }
@@ -184,7 +186,7 @@ final class KeptOffsets {
             guard image.undo.isFinal(status.act) else { return [] }
             // A leader whose metadata lagged behind an undo may have moved offsets that are in use.
             if let topic = image.storedTopic(id), !returningGroups(in: id).isEmpty {
-                guard let later = image.deletion(of: id) else {
+                guard let later = image.undo.deletion(of: id) else {
                     return restoreRecords(of: id, act: status.act, as: topic.name)
                 }
                 return [Self.record(Status(act: later.id, stage: .kept), of: id)]
@@ -212,12 +214,5 @@ final class KeptOffsets {
 
     private static func record(_ status: Status, of id: KafkaUUID) -> CoordinatorRecord {
         KeptOffsetChange(topicID: id, action: .status(status)).record
-    }
-}
-
-extension MetadataImage {
-    /// The act under which a deleted topic is kept.
-    func deletion(of id: KafkaUUID) -> UndoAct? {
-        undo.acts(of: id).last { $0.kind == .topicDeletion && !$0.isPurging }
     }
 }

@@ -70,7 +70,7 @@ final class PositionActs {
         by requester: Requester?,
         number: Int64? = nil
     ) -> PositionAct? {
-        guard let requester, context.image().undoRetention > 0 else { return nil }
+        guard let requester, UndoPolicy(context.image()).retention > 0 else { return nil }
         if number == nil { lastNumber = min(lastNumber, .max - 1) + 1 }
         return PositionAct(
             group: group,
@@ -110,7 +110,7 @@ final class PositionActs {
 
     /// The group's acts whose time is not over.
     func unexpired(of group: String) -> [PositionAct] {
-        guard let acts = groups[group], case let retention = context.image().undoRetention,
+        guard let acts = groups[group], case let retention = UndoPolicy(context.image()).retention,
             retention > 0
         else { return [] }
         guard context.mayExpire(retention) else { return acts }

@@ -88,7 +88,8 @@ final class PositionHistory {
         }
         let isBusy = offsets.hasCommitsUnderWay(of: group)
         // The first commit of a group destroys nothing.
-        guard isBusy || context.names.contains(group), context.image().undoRetention > 0 else {
+        guard isBusy || context.names.contains(group), UndoPolicy(context.image()).retention > 0
+        else {
             return records
         }
         return records

@@ -21,7 +21,7 @@ struct AclRules {
         self.link = link
         self.image = image
         self.login = login
-        let own = image.topics(of: link)
+        let own = MirroredTopics(image).all(of: link)
         promoted = Set(own.filter { !$0.mirror.isReadOnly }.map(\.topic.name))
         others = Set(image.allTopics.filter { !$0.isInternal }.map(\.name))
             .subtracting(own.map(\.topic.name))

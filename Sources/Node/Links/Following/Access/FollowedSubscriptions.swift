@@ -22,7 +22,7 @@ struct FollowedSubscriptions: FollowedState {
                 "the source's client metrics subscriptions cannot be read: \(message(of: error))"
             return ([Difference(.clientMetrics, "source", .differs, .decision, detail)], [])
         }
-        let ours = scope.context.image.clientMetricsConfigs
+        let ours = scope.context.image.entityConfigs.clientMetrics
         var differences = ours.keys.sorted().filter { theirs[$0] == nil }.map {
             Self.named($0, .decision, "exists here, and not on the source")
         }

@@ -174,7 +174,7 @@ extension ComparisonScope {
     /// A source that was set up anew has the same cluster id, and a rule that it lacks was not
     /// revoked.
     var isSourceContinued: Bool {
-        AclRules.isContinued(context.image.topics(of: link), by: sourceTopics)
+        AclRules.isContinued(MirroredTopics(context.image).all(of: link), by: sourceTopics)
     }
 
     /// Returns the brokers that must all lack a rule before it is removed, since any one may have

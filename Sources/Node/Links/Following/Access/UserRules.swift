@@ -61,7 +61,7 @@ struct UserRules {
             // The old password of a copy still works here.
             let effect: Difference.Effect = old.allSatisfy(new.contains) ? .differs : .opens
             let reason =
-                image.isReserved(user: name)
+                CopiedRules.isReserved(user: name, in: image)
                 ? "it is a super user here"
                 : holders.contains(Principal(user: name))
                     ? "it holds ACLs that were set here" : obstacle
@@ -96,7 +96,7 @@ struct UserRules {
 
     private func remove(_ deleted: [String], isLost: Bool, in plan: inout Plan) {
         guard !deleted.isEmpty else { return }
-        let topics = image.topics(of: link)
+        let topics = MirroredTopics(image).all(of: link)
         let reason =
             isLost
             ? "the source may have lost its users"
@@ -161,7 +161,7 @@ struct UserRules {
     }
 
     private var hasFailedTopic: Bool {
-        image.topics(of: link).contains {
+        MirroredTopics(image).all(of: link).contains {
             if case .failed = $0.mirror.state { true } else { false }
         }
     }
@@ -174,7 +174,8 @@ struct UserRules {
     private func isOrdinary(_ name: String) -> Bool {
         isCopy(name)
             || (Principal(user: name) != login
-                && (!image.isReserved(user: name) || image.users.credentials(of: name).isEmpty))
+                && (!CopiedRules.isReserved(user: name, in: image)
+                    || image.users.credentials(of: name).isEmpty))
     }
 
     /// Each user's credentials are sorted by mechanism, as they are stored.

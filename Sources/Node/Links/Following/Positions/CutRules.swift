@@ -71,7 +71,7 @@ struct CutRules {
     }
 
     private func mirror(named name: String) -> MirroredTopic? {
-        image.topic(name).flatMap { image.mirrored($0.id) }.flatMap {
+        image.topic(name).flatMap { MirroredTopics(image).topic($0.id) }.flatMap {
             $0.link.id == link.id ? $0 : nil
         }
     }

@@ -157,7 +157,8 @@ struct LocalCoordinators: Sendable {
         let image = context.image
         let imports = updates.map { update in
             let offsets = update.changes.compactMap { change -> ImportedOffset? in
-                guard let known = image.mirrored(change.partition.topic), let new = change.new
+                guard let known = MirroredTopics(image).topic(change.partition.topic),
+                    let new = change.new
                 else { return nil }
                 return ImportedOffset(
                     TopicPartition(topic: known.topic.name, partition: change.partition.index),

@@ -28,7 +28,7 @@ actor FollowedGroupConfigs: LoopActor, FollowedState {
     ) async throws -> (differences: [Difference], changes: Changes) {
         let (link, context, client) = (scope.link, scope.context, scope.source.client)
         guard !link.groups.include.isEmpty else { return ([], []) }
-        let own = Set(context.image.configuredGroups.filter(link.groups.matches))
+        let own = Set(context.image.entityConfigs.configuredGroups.filter(link.groups.matches))
         let hasConfigs = try await Self.hasGroupConfigs(client)
         guard hasConfigs || scope.occasion == .copyBack else { return ([], []) }
         let listed = try await scope.sourceGroups().all()
@@ -93,8 +93,9 @@ actor FollowedGroupConfigs: LoopActor, FollowedState {
     /// The source does not say who named a dead-letter topic, so the link cannot vouch for Read.
     private static func unknownAuthor(_ rules: GroupConfigRules) -> Difference? {
         let (image, group) = (rules.image, rules.group)
-        guard image.deadLettersRequireRead, image.policies.cluster.has(.acls),
-            image.deadLetterTopic(of: group) != nil, image.deadLetterAuthors(of: group) == nil
+        guard DeadLetterSettings(image).requiresRead, image.policies.cluster.has(.acls),
+            DeadLetterSettings(image).topic(of: group) != nil,
+            DeadLetterSettings(image).authors(of: group) == nil
         else { return nil }
         return rules.difference(
             DeadLetterKeys.requireReadName,

@@ -124,7 +124,7 @@ struct GroupConfigRules {
         guard let topic = source.first(where: { $0.key == Self.deadLetterKey })?.value,
             !topic.isEmpty, !link.topics.matches(topic)
         else { return nil }
-        let isReady = image.topic(topic) != nil || image.createsDeadLetterTopics
+        let isReady = image.topic(topic) != nil || DeadLetterSettings(image).createsTopics
         return difference(
             Self.deadLetterKey,
             .differs,

@@ -38,7 +38,7 @@ struct QueueComparison: Sendable {
 
     private var configuration: ShareGroupConfiguration {
         let context = scope.context
-        return context.image.shareGroupConfiguration(
+        return GroupConfigurationResolver(context.image).shareGroupConfiguration(
             rules.group,
             staticBroker: context.staticConfigs
         )

@@ -34,7 +34,7 @@ final class EmptiedActs: Sendable {
             latest = max(latest, report.contents.latestAct)
         }
         return acts.reversed().prefix {
-            $0.id > latest && $0.state == .kept && image.values(restoredBy: $0).isEmpty
+            $0.id > latest && $0.state == .kept && UndoPolicy(image).values(restoredBy: $0).isEmpty
         }.last
     }
 
@@ -43,7 +43,7 @@ final class EmptiedActs: Sendable {
         let context = scope.context
         ignored.withLock { $0 = $0.filter { context.image.undo[$0] != nil } }
         for act in acts where !ignored.withLock({ $0.contains(act.id) }) {
-            guard let topic = context.image.mirrored(act.topicID),
+            guard let topic = MirroredTopics(context.image).topic(act.topicID),
                 let isConsumed = await LocalCoordinators(context: context, link: scope.link)
                     .haveOwnPositions(in: topic)
             else { continue }

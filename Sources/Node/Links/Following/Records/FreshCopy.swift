@@ -22,8 +22,8 @@ struct FreshCopy: Sendable {
     /// Why the link must leave the decision to an operator.
     func obstacle() async -> String? {
         let image = scope.context.image
-        if let refusal = image.obstacle(toReplacing: old) { return refusal }
-        guard image.keptTopics(formerlyNamed: old.topic.name).count < Self.maxKeptCopies else {
+        if let refusal = MirroredTopics(image).obstacle(toReplacing: old) { return refusal }
+        guard KeptTopics(image).all(formerlyNamed: old.topic.name).count < Self.maxKeptCopies else {
             return "\(Self.maxKeptCopies) earlier copies are still kept"
         }
         for partition in old.partitions {

@@ -44,7 +44,7 @@ struct RecordFollowing: FollowedState {
         guard scope.isWholeLink, scope.topics.contains(where: \.mirror.isReadOnly) else {
             return []
         }
-        let promoted = scope.context.image.topics(of: scope.link).filter {
+        let promoted = MirroredTopics(scope.context.image).all(of: scope.link).filter {
             !$0.mirror.isReadOnly && scope.link.topics.matches($0.topic.name)
         }
         let rules = RecordDifferences(topics: scope.continued(among: promoted))

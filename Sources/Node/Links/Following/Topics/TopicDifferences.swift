@@ -65,7 +65,7 @@ struct TopicDifferences {
 
     /// A promotion takes no further topic: no fence has stopped the writers of that one.
     func latecomers(_ new: [SourceTopic], beside promoted: Set<String>) -> [Difference] {
-        let mirrored = image.topics(of: link).filter { known in
+        let mirrored = MirroredTopics(image).all(of: link).filter { known in
             if case .promoting = known.mirror.state { false } else { known.mirror.isReadOnly }
         }
         return (new.map(\.name) + mirrored.map(\.topic.name)).filter { !promoted.contains($0) }.map

@@ -45,7 +45,7 @@ struct TopicRules {
     func plan(for source: [SourceTopic]) -> Plan {
         var plan = Plan()
         let listed = Dictionary(source.map { ($0.name, $0) }) { first, _ in first }
-        let own = image.topics(of: link)
+        let own = MirroredTopics(image).all(of: link)
         for known in own where known.isFetched {
             let name = known.topic.name
             guard let theirs = listed[name] else { continue }

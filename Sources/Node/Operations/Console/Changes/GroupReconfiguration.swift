@@ -46,7 +46,7 @@ struct GroupReconfiguration: ConsoleChange {
             }
         }
         let (groups, isComplete) = await GroupPages(client: client).lags(of: .group(id))
-        var warnings = client.image.queueWarnings(
+        var warnings = QueueAudit(client.image).queueWarnings(
             of: id,
             configs: configs,
             topics: groups.flatMap(\.topics),

@@ -63,7 +63,7 @@ struct BalancerObstacles {
     private func setClosed(_ isClosed: Bool, _ node: NodeID) async throws(Abandoned) {
         try await site.eventually {
             let isDone = site.world.nodes.map(\.image).allSatisfy {
-                $0.broker(node).map($0.takesReplicas) == !isClosed
+                $0.broker(node).map(PlacementRules($0).takesReplicas) == !isClosed
             }
             guard !isDone else { return nil }
             if cordons {

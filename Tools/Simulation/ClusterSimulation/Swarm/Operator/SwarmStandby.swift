@@ -17,7 +17,7 @@ struct SwarmStandby: Sendable {
 
     private var mirrors: [MirroredTopic] {
         let image = image
-        return image.links[Self.name].map(image.topics(of:)) ?? []
+        return image.links[Self.name].map(MirroredTopics(image).all(of:)) ?? []
     }
 
     @discardableResult

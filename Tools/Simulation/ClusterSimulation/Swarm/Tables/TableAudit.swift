@@ -171,7 +171,7 @@ struct TableAudit {
         let image = site.choose(site.world.nodes).image
         var keys = files.keys
         for table in image.tables.all where table.keepsRows {
-            guard let head = image.publishedHead(of: table),
+            guard let head = TopicTables(image).publishedHead(of: table),
                 image.topic(table.topicID)?.writesTable == true, mayExpire(head)
             else {
                 keys = keys.filter { !$0.hasPrefix(table.folder + "/") }
@@ -189,7 +189,7 @@ struct TableAudit {
             }
         }
         // Only a purge of its topic finds a table that a restore has forgotten.
-        if image.mayHaveForgottenTables {
+        if TopicTables(image).mayHaveForgottenTables {
             keys = keys.filter { image.tables[String($0.prefix { $0 != "/" })] != nil }
         }
         return keys.min().map { "\($0) is an orphan, of \(keys.count)" }

@@ -141,7 +141,9 @@ final class TableWatch: @unchecked Sendable {
                 let point = try? WrittenPoint(root, in: objects, requestedAt: 0, writtenAt: 0),
                 let image = try? await point.readMetadata()
             else { continue }
-            let restorable = image.tables.all.filter { image.publishedHead(of: $0) != nil }
+            let restorable = image.tables.all.filter {
+                TopicTables(image).publishedHead(of: $0) != nil
+            }
             pointTables[id] = restorable
             for table in restorable { checkNotAhead(table, of: point) }
         }
