@@ -36,9 +36,9 @@ struct GroupChurnTests {
         let settings = population.coordinator.settings.consumer
         let heartbeat =
             plan.phases.contains(.consumer)
-            ? Int64(settings.heartbeatInterval) : ModelConsumer.classicHeartbeatInterval
+            ? Milliseconds(settings.heartbeatInterval) : ModelConsumer.classicHeartbeatInterval
         func expectRecovery() throws {
-            try population.run(Int64(settings.sessionTimeout) + 2 * heartbeat)
+            try population.run(Milliseconds(settings.sessionTimeout) + 2 * heartbeat)
             expectTrue(population.isFullyOwned)
             expectTrue(population.doubleOwnerships == 0)
             expectTrue(population.consumers.allSatisfy { !$0.owned.isEmpty })
@@ -50,7 +50,7 @@ struct GroupChurnTests {
             for _ in 0..<waves {
                 for number in 1...10 {
                     population.start(kind)
-                    try population.run(Int64(population.below(600)))
+                    try population.run(Milliseconds(population.below(600)))
                     if number == 10 || population.below(3) == 0 {
                         population.crash(at: 0)
                     } else {
@@ -78,7 +78,7 @@ struct GroupChurnTests {
         coordinator.commitsAtOnce = false
         for _ in 0..<60 {
             disturb(population, kinds: kinds)
-            try population.run(Int64(population.below(6_000))) { finishWrites(population) }
+            try population.run(Milliseconds(population.below(6_000))) { finishWrites(population) }
             try expectConsistentState(population)
         }
         population.isUnreliable = false

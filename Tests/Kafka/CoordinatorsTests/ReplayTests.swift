@@ -45,7 +45,7 @@ private final class RandomRun {
         case 66..<70: _ = pick().map { coordinator.leave($0.id, group: $0.group) }
         case 70..<73: coordinator.delete(group())
         case 73..<88: coordinator.commit()
-        case 88..<92: coordinator.wait(Int64(random.below(4_000)))
+        case 88..<92: coordinator.wait(Milliseconds(random.below(4_000)))
         case 92..<93: coordinator.wait(20_000)
         case 93..<95: if writesFail { coordinator.fail(.requestTimedOut) } else { try gather() }
         case 95..<96: try gather()

@@ -64,7 +64,9 @@ struct FollowingTests {
     @Test mutating func `a failure with a semicolon and no remedy gets the general remedy`() {
         mirrors.set(1, to: .failed(.init(.other, "x; y", hasRemedy: false)))
         mirrors.set(2, to: .failed(.init(.other, "x, so do y", hasRemedy: true)))
-        let messages = [1, 2].map { rules.image.mirrored(Mirrors.id($0))?.failureMessage }
+        let messages = [1, 2].map {
+            MirroredTopics(rules.image).topic(Mirrors.id($0))?.failureMessage
+        }
         expectEqual(messages[0]?.hasPrefix("topic a has failed: x; y; fail it over"), true)
         expectEqual(messages[1], "topic b has failed: x, so do y")
     }

@@ -109,7 +109,7 @@ struct CleaningPassTests {
     @Test func `small segments are merged, but not across much of the retention time`() async throws
     {
         for (retention, segments) in [(Int64(-1), 1), (8_000, 4)] {
-            let log = try CompactedLog(retention: retention)
+            let log = try CompactedLog(retention: Milliseconds(retention))
             for n in 0..<12 {
                 log.put("key \(n)", "value")
                 log.roll()

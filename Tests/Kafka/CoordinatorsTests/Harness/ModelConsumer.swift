@@ -167,7 +167,7 @@ final class ModelConsumer {
             next = nil
         } else {
             let delay = loses(by: assignment) ? population.revocationDelay() : 0
-            next = (assignment, min(next?.at ?? .max, coordinator.now + Milliseconds(delay)))
+            next = (assignment, min(next?.at ?? .max, coordinator.now + delay))
         }
     }
 

@@ -6,7 +6,7 @@ import Testing
 
 /// The consumers of one group in virtual time, and who believes to own each partition.
 final class Population {
-    static let tick: Int64 = 100
+    static let tick: Milliseconds = 100
     static let topics = ["t", "u"]
 
     let coordinator: Coordinator
@@ -33,7 +33,7 @@ final class Population {
 
     func losesResponse() -> Bool { isUnreliable && below(10) == 0 }
 
-    func revocationDelay() -> Int64 { isUnreliable ? Int64(below(8_000)) : 0 }
+    func revocationDelay() -> Milliseconds { isUnreliable ? Milliseconds(below(8_000)) : 0 }
 
     func move(_ consumer: ModelConsumer, from old: NamedPartitions, to new: NamedPartitions) {
         for partition in Self.list(old) where owners[partition] === consumer {
@@ -86,8 +86,8 @@ final class Population {
     }
 
     /// Lets time pass; `eachTick` runs before the consumers do.
-    func run(_ milliseconds: Int64, eachTick: () throws -> Void = {}) throws {
-        for _ in 0..<milliseconds / Self.tick {
+    func run(_ milliseconds: Milliseconds, eachTick: () throws -> Void = {}) throws {
+        for _ in 0..<milliseconds.divided(by: Self.tick) {
             coordinator.pass(Self.tick)
             crashed.removeAll { consumer in
                 let isGone = consumer.lastContact + 45_000 - 5 * Self.tick <= coordinator.now

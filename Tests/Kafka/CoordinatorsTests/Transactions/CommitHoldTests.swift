@@ -1,4 +1,5 @@
 import KafkaProtocol
+import Platform
 import TestSupport
 import Testing
 
