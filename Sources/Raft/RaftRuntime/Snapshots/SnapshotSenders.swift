@@ -363,7 +363,7 @@ final class SnapshotSenders: @unchecked Sendable {
         startNext(manager)
     }
 
-    /// Whether the transfer has stalled for as long as a silent follower gets, in a slot that is wanted.
+    /// Whether another follower waits for the slot, and the transfer has had no progress in all its tries.
     private func blocksOtherPeers(_ transfer: Transfer) -> Bool {
         let limit = UInt64(Self.maxTries * transfer.manager.config.snapshotRetryTicks)
         guard transfer.manager.ticks >= transfer.lastProgress + limit else { return false }
