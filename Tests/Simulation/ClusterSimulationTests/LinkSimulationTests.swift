@@ -61,15 +61,19 @@ extension ClusterSimulationTests {
 
     @Test func `a topic may fail only if its source can have outrun the link`() throws {
         let plans = (1...50).map { LinkPlan(ClusterPlan(seed: $0)) }.filter { $0.isCompacted("t1") }
-        func isAccepted(_ topic: String, _ reason: String, mayOutrun: Bool) throws -> Bool {
+        func isAccepted(
+            _ topic: String,
+            _ cause: TopicFailure.Cause,
+            mayOutrun: Bool
+        ) throws -> Bool {
             let plan = try unwrap(plans.first { $0.mayOutrun == mayOutrun })
             return CutOverAudit(plan: plan, source: .init(), target: .init(), topics: [])
-                .check(failures: [topic: reason]).isEmpty
+                .check(failures: [topic: TopicFailure(cause, "a reason", hasRemedy: false)]).isEmpty
         }
-        expectTrue(try isAccepted("t1", "the source has compacted records", mayOutrun: true))
-        expectTrue(try !isAccepted("t1", "the source has compacted records", mayOutrun: false))
-        expectTrue(try !isAccepted("t0", "the source has compacted records", mayOutrun: true))
-        expectTrue(try !isAccepted("t0", "the source has deleted offsets", mayOutrun: true))
-        expectTrue(try !isAccepted("t1", "the source's log was truncated", mayOutrun: true))
+        expectTrue(try isAccepted("t1", .compacted, mayOutrun: true))
+        expectTrue(try !isAccepted("t1", .compacted, mayOutrun: false))
+        expectTrue(try !isAccepted("t0", .compacted, mayOutrun: true))
+        expectTrue(try !isAccepted("t0", .expired, mayOutrun: true))
+        expectTrue(try !isAccepted("t1", .other, mayOutrun: true))
     }
 }
