@@ -28,6 +28,9 @@ package struct ConfigurationError: Error, Equatable, CustomStringConvertible {
         fileCause = cause
     }
 
+    /// The cause only restates a message, and is dropped when errors are collected.
+    package static func == (left: Self, right: Self) -> Bool { left.errors == right.errors }
+
     package var message: String { errors.joined(separator: "\n") }
     package var description: String { message }
 }
