@@ -8,8 +8,9 @@ import Testing
 struct SnapshotSlotTests {
     private static let stuckGroups: ClosedRange<UInt64> = 1...8
 
-    /// The first node leads all groups. The second needs snapshots of ``stuckGroups`` and cannot
-    /// write them, but responds to every probe.
+    /// Three nodes, of which the first leads all groups.
+    ///
+    /// The second needs snapshots of ``stuckGroups`` and cannot write them, but responds to every probe.
     private static func clusterWithHungFollower(loops: Int) throws -> Cluster {
         var config = RaftConfig()
         config.maxSnapshotsReceived = stuckGroups.count

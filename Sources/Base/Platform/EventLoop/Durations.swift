@@ -46,7 +46,7 @@ extension TypedDuration {
     Duration(abs(duration.rawValue))
 }
 
-/// The unit of timers and of ``MonotonicTime``. It holds about 292 years.
+/// The unit of timers and of the monotonic clock; it holds about 292 years.
 @usableFromInline
 package struct Nanoseconds: TypedDuration, BinaryCodable {
     @usableFromInline package let rawValue: Int64
