@@ -16,11 +16,21 @@ def run(*command, **options):
 
 
 def pass_a_first_message(prefix, home):
-    """With `chronik` alone, found on the PATH, in an environment that knows nothing of Swift."""
+    with serving(prefix, home) as place:
+        run("chronik", "produce", "greetings", input="hello\n", **place)
+        assert run("chronik", "consume", "greetings", **place) == "hello\n"
+
+
+@contextlib.contextmanager
+def serving(prefix, home, *options):
+    """Runs `chronik dev`, found on the PATH, in an environment that knows nothing of Swift.
+
+    Yields the options with which a command runs in that environment.
+    """
     environment = {"PATH": f"{prefix}/bin:/usr/bin:/bin", "HOME": str(home), "TMPDIR": str(home)}
     place = {"env": environment, "cwd": home}
     address = free_address()
-    with running(["chronik", "dev", "--port", address.split(":")[1]], **place) as dev:
+    with running(["chronik", "dev", "--port", address.split(":")[1], *options], **place) as dev:
         environment["CHRONIK_BROKERS"] = address
 
         def serves():
@@ -29,8 +39,7 @@ def pass_a_first_message(prefix, home):
             return listing.returncode == 0
 
         eventually(serves, "chronik dev serves")
-        run("chronik", "produce", "greetings", input="hello\n", **place)
-        assert run("chronik", "consume", "greetings", **place) == "hello\n"
+        yield place
 
 
 @contextlib.contextmanager

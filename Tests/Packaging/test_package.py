@@ -1,16 +1,21 @@
 """The Debian package, the tarball and the systemd unit, away from the checkout."""
 
+import json
 import platform
 import re
 import shlex
 import socket
 import subprocess
+import urllib.request
 
 import pytest
-from installed import pass_a_first_message, run, running
+from installed import pass_a_first_message, run, running, serving
+from pyiceberg.catalog import load_catalog
 
+import tables
 from broker import ROOT
 from ports import free_address
+from waiting import eventually
 
 PROGRAMS = ["chronik", "chronik-server", "chronik-bench"]
 UNIT = "lib/systemd/system/chronik.service"
@@ -35,6 +40,24 @@ def binaries(root):
 
 def test_the_package_passes_a_first_message_with_the_command_alone(root, tmp_path):
     pass_a_first_message(root / "usr", tmp_path)
+
+
+def test_the_package_serves_kafka_http_and_a_table(root, tmp_path):
+    http = free_address()
+    with serving(root / "usr", tmp_path, "--http-port", http.split(":")[1]) as place:
+        kcat = ["kcat", "-b", place["env"]["CHRONIK_BROKERS"], "-t", "clicks"]
+        run(*kcat, "-P", input="by Kafka\n")
+        body = json.dumps({"records": [{"value": "by HTTP"}]}).encode()
+        headers = {"Content-Type": "application/vnd.kafka.string.v2+json"}
+        request = urllib.request.Request(f"http://{http}/topics/clicks", body, headers)
+        urllib.request.urlopen(request, timeout=30).close()
+        assert run(*kcat, "-C", "-e", "-q") == "by Kafka\nby HTTP\n"
+
+        run("chronik", "config", "set", "--topic", "clicks", "iceberg.mode=key_value", **place)
+        catalog = load_catalog("chronik", type="rest", uri=f"http://{http}/iceberg")
+        eventually(lambda: catalog.table_exists("chronik.clicks"), "the catalog has the table")
+        rows = tables.wait_for_rows(lambda: catalog.load_table("chronik.clicks"), 2)
+        assert [row["kafka_value"] for row in rows] == [b"by Kafka", b"by HTTP"]
 
 
 def test_the_tarball_has_the_same_programs_and_a_unit_for_its_place(dist, root, tmp_path):
