@@ -1,6 +1,7 @@
 """`chronik dev start`, `status`, `restart` and `stop`, and the settings files of the nodes."""
 
 import contextlib
+import fcntl
 import json
 import os
 import pathlib
@@ -123,6 +124,38 @@ def test_the_usual_directory_keeps_the_data_for_the_next_start(tmp_path):
         assert chronik.run("consume", "greetings").stdout == "hello\n"
     finally:
         run("stop")
+
+
+def test_the_only_node_is_started_again_after_a_kill(background):
+    started = background.start(1)
+    _, node = background.processes(started)
+    signal.pidfd_send_signal(node, signal.SIGKILL)
+    assert has_ended(node, 30)
+    assert "node 1 is down" in background.run("status", code=1).stderr
+    assert background.json("restart")["brokers"] == started["brokers"]
+
+
+def test_a_misspelt_key_in_a_file_is_named(background):
+    background.configure(1, "num.partitons=3")
+    for done in (background.run("start", *port_options(1)), background.run("restart")):
+        assert "node 1: " in done.stderr and "did you mean num.partitions" in done.stderr
+
+
+def test_a_refused_start_does_not_fix_the_number_of_nodes(background):
+    background.run("start", *port_options(1), "--set", "num.partitions=many", code=1)
+    assert len(pids(background.start(2))) == 2
+
+
+def test_without_a_supervisor_stop_waits_until_no_server_holds_a_directory(background):
+    background.start(1)
+    background.run("stop")
+    with open(background.data / "node-1/.lock", "r+b") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        stop = Chronik().start("dev", "stop", "--data-dir", background.data)
+        with pytest.raises(subprocess.TimeoutExpired):
+            stop.wait(1)
+    stop.communicate(timeout=90)
+    assert stop.returncode == 0
 
 
 def test_an_invalid_file_stops_no_node(background):

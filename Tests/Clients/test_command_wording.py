@@ -151,5 +151,5 @@ def test_a_link_shows_an_id_only_as_the_option_that_accepts_it(start):
     assert "You have accepted these differences:\n  - Topic taken is not mirrored" in done
     assert done.endswith(
         "\nTopic orders is promoted. No transaction was aborted."
-        " The topic lacks none of the source's offsets.\n"
+        " The topic lacks none of the offsets that the source last reported.\n"
     )

@@ -75,13 +75,14 @@ final class DevCluster {
 
     /// Returns once every node serves clients and knows all others.
     func start() async throws(CommandError) {
+        for warning in members.flatMap(\.settings.warnings) { context.output.warn(warning) }
         for member in members { _ = try launch(member, with: member.settings) }
         try await wait(for: members, until: .serving)
     }
 
     /// Notes the nodes that have ended, and starts those that are due; a node may be killed, to see
     /// what the others do.
-    func watch() throws(CommandError) {
+    func watch() {
         let isInteractive = context.output.terminal.isInteractive
         let now = context.loop.clock.monotonic
         let due = context.arguments[DevCommand.restart].map { now + $0.inNanoseconds }
@@ -100,10 +101,10 @@ final class DevCluster {
                 context.output.report(error)
             }
         }
-        guard
-            isInteractive || members.contains(where: { $0.process != nil || $0.restartTime != nil })
-        else { throw CommandError("no node is running any more") }
     }
+
+    /// Whether every node is down, and none will start by itself.
+    var isDown: Bool { members.allSatisfy { $0.process == nil && $0.restartTime == nil } }
 
     /// Starts the nodes that are down, and then restarts the others one at a time.
     ///
@@ -112,6 +113,7 @@ final class DevCluster {
         let planned = try members.map { member throws(CommandError) in
             (member: member, settings: try currentSettings(of: member))
         }
+        for warning in planned.flatMap(\.settings.warnings) { output.warn(warning) }
         let down = planned.filter { $0.member.process == nil }
         for launches in [down] + planned.filter({ $0.member.process != nil }).map({ [$0] }) {
             let step = launches.map(\.member)

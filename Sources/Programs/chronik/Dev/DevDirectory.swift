@@ -23,7 +23,10 @@ final class DevDirectory {
             if error.reason == .locked { throw Self.inUseError(path) }
             throw error
         }
-        guard let known = try Self.identity(in: path, files) else {
+        // A start that was refused has made no node's directory, and does not bind the next start.
+        guard let known = try Self.identity(in: path, files),
+            Self.hasData(of: known.nodes, in: path, files)
+        else {
             var generator = context.platform.makeGenerator()
             clusterName = "dev-" + String(generator.next(), radix: 16)
             try files.replaceAtomically(
@@ -46,11 +49,24 @@ final class DevDirectory {
         try identity(in: path, files)?.nodes
     }
 
+    private static func hasData(of nodes: Int, in path: String, _ files: FileSystem) -> Bool {
+        (1...nodes).contains { files.exists(data(of: $0, in: path)) }
+    }
+
     /// Whether a cluster runs in the directory.
     static func isInUse(_ path: String, _ files: FileSystem) -> Bool {
-        guard files.exists(lockFile(in: path)) else { return false }
+        isLocked(lockFile(in: path), files)
+    }
+
+    /// Whether a server holds the data directory of one of the nodes.
+    static func hasServers(of nodes: Int, in path: String, _ files: FileSystem) -> Bool {
+        (1...nodes).contains { isLocked(data(of: $0, in: path) + "/.lock", files) }
+    }
+
+    private static func isLocked(_ file: String, _ files: FileSystem) -> Bool {
+        guard files.exists(file) else { return false }
         do {
-            _ = try files.lock(lockFile(in: path))
+            _ = try files.lock(file)
             return false
         } catch {
             return error.reason == .locked
@@ -67,7 +83,9 @@ final class DevDirectory {
     /// The log of a supervisor in the background.
     var ownLog: String { path + "/dev.log" }
 
-    func data(of node: Int) -> String { "\(path)/node-\(node)" }
+    func data(of node: Int) -> String { Self.data(of: node, in: path) }
+
+    private static func data(of node: Int, in path: String) -> String { "\(path)/node-\(node)" }
 
     func log(of node: Int) -> String { data(of: node) + ".log" }
 
@@ -108,7 +126,7 @@ final class DevDirectory {
             throw CommandError(error)
         }
         let words = text.split(whereSeparator: \.isWhitespace)
-        guard words.count == 2, let nodes = Int(words[1]) else {
+        guard words.count == 2, let nodes = Int(words[1]), (1...9).contains(nodes) else {
             throw CommandError("\(file) is damaged", remedy: "use another --data-dir")
         }
         return (String(words[0]), nodes)

@@ -53,7 +53,7 @@ struct DevRequest {
     static func send(_ action: Action, to directory: String, _ context: CommandContext) async throws
     {
         guard let channel = try DevSocket.connect(to: directory) else {
-            return try reportNoSupervisor(for: action, in: directory, context)
+            return try await reportNoSupervisor(for: action, in: directory, context)
         }
         channel.send("\(action.rawValue) \(context.output.format.rawValue)")
         while let line = await channel.receive(on: context.loop),
@@ -84,7 +84,7 @@ struct DevRequest {
         for action: Action,
         in directory: String,
         _ context: CommandContext
-    ) throws(CommandError) {
+    ) async throws(CommandError) {
         guard let count = try DevDirectory.nodeCount(in: directory, context.platform.files) else {
             throw CommandError(
                 "\(directory) holds no cluster of `chronik dev`",
@@ -100,8 +100,20 @@ struct DevRequest {
         guard action == .stop else {
             throw CommandError(
                 "the cluster in \(directory) is not running",
-                remedy: "start it with \(DevCommand.line("start -n \(count)", in: directory))"
+                remedy: "start it with \(DevCommand.line("start -n \(count)", in: directory)),"
+                    + " and the other options that it had"
             )
+        }
+        // The nodes of a supervisor that was killed end by themselves, but not at once.
+        let deadline = context.loop.clock.monotonic + .seconds(60)
+        while DevDirectory.hasServers(of: count, in: directory, context.platform.files) {
+            guard context.loop.clock.monotonic < deadline else {
+                throw CommandError(
+                    "a server still runs in \(directory), but its supervisor has ended",
+                    remedy: "end that chronik-server yourself"
+                )
+            }
+            await context.loop.sleep(for: .milliseconds(50))
         }
         reportStopped(keeping: directory, to: context.output)
     }

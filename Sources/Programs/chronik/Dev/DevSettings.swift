@@ -19,6 +19,8 @@ struct DevNode {
 struct DevSettings {
     let arguments: [String]
     let environment: [String: String]
+    /// What the server would log about its file, such as a misspelt key that it ignores.
+    let warnings: [String]
     private let configuration: ServerConfiguration
 
     /// Reads the node's file anew, and refuses what the server would refuse.
@@ -48,11 +50,13 @@ struct DevSettings {
             if hasFile {
                 fixed.append("--config=\(file)")
                 // An option would override the file, which must be able to replace these values.
-                let origins = try Self.parse(fixed + Self.options(given), environment).origins
-                usual = usual.filter { origins[$0.key] == nil }
+                let (own, _) = try Self.parse(fixed + Self.options(given), environment)
+                usual = usual.filter { own.origins[$0.key] == nil }
             }
             arguments = fixed + Self.options(usual) + Self.options(given)
-            configuration = try Self.parse(arguments, environment)
+            let parsed = try Self.parse(arguments, environment)
+            configuration = parsed.configuration
+            warnings = hasFile ? parsed.warnings.map { "node \(node.id): \($0)" } : []
         } catch {
             throw CommandError(
                 "node \(node.id) cannot start: \(error.errors.joined(separator: "; "))",
@@ -101,15 +105,15 @@ struct DevSettings {
     private static func parse(
         _ arguments: [String],
         _ environment: [String: String]
-    ) throws(ConfigurationError) -> ServerConfiguration {
+    ) throws(ConfigurationError) -> (configuration: ServerConfiguration, warnings: [String]) {
         let invocation = try CommandLineParser.parse(
             arguments: arguments,
             environment: environment,
             version: Program.release
         )
         switch invocation {
-        case .standalone(let configuration, _): return configuration
-        case .cluster(let configuration, _): return configuration.server
+        case .standalone(let configuration, let warnings): return (configuration, warnings)
+        case .cluster(let configuration, let warnings): return (configuration.server, warnings)
         default: preconditionFailure("the command \(arguments[0]) does not start a node")
         }
     }

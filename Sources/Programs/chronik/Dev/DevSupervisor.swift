@@ -80,7 +80,11 @@ struct DevSupervisor {
                 request = await DevRequest.receive(from: channel, on: context.loop)
             }
             if request?.action == .stop { return request }
-            try cluster.watch()
+            cluster.watch()
+            // In the background `restart` starts the nodes again, and on a terminal Enter does.
+            if cluster.isDown, mode == .foreground, !context.output.terminal.isInteractive {
+                throw CommandError("no node is running any more")
+            }
             if let request {
                 await respond(to: request, of: cluster)
             } else if mode == .background, socket?.isRemoved == true {

@@ -43,7 +43,7 @@ enum LinkFailover: Command {
         guard try await promotion.confirm() else { return }
         promotion.printReport(of: try await promotion.carryOut())
         context.output.note(
-            "Those are the offsets that the source had when it last responded; it may have had more."
+            "The source may have taken more records since it last responded."
         )
     }
 }

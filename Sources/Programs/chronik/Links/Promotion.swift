@@ -429,7 +429,7 @@ final class Promotion {
 
     private static func lines(of topic: LinkView.Topic) -> [String] {
         let lost = topic.promotion?["lost"]?.integerValue.map {
-            "The topic lacks \($0 == 0 ? "none" : $0.description) of the source's offsets."
+            "The topic lacks \($0 == 0 ? "none" : $0.description) of the offsets that the source last reported."
         }
         let count = topic.promotion?["aborted_count"]?.integerValue.map {
             $0 == 0 ? "No transaction was aborted." : "That aborted \(counted($0, "transaction"))."
