@@ -22,7 +22,8 @@ final class TableSweeper: @unchecked Sendable {
 
     init(on node: TableNode) {
         self.node = node
-        state = .waiting(until: node.now + node.options.sweepInterval)
+        // The first sweep comes early, or a table whose writer changes often would never have one.
+        state = .waiting(until: node.now + node.options.sweepInterval / 10)
     }
 
     /// Begins a sweep if one is due; returns true once after each search of the folder.

@@ -166,6 +166,19 @@ struct TableWriterTests {
         #expect(try unwrap(values("chronik_table_lag").first).isNaN)
     }
 
+    @Test func `writers that last for less than a sweep's interval delete orphans too`() throws {
+        let cluster = try makeCluster()
+        let folder = "tables/\(try unwrap(cluster.table).folder)/"
+        let orphan = folder + TableFile(version: 1, attempt: 7, checksum: 1).key
+        cluster.store.objects[orphan] = ByteSlice("orphan")
+        for _ in 0..<3 {
+            cluster[1].kill()
+            try cluster.start([cluster[1]])
+            cluster.run(seconds: 5)
+        }
+        expectNil(cluster.store.objects[orphan])
+    }
+
     @Test func `after a rollback all files stay for a while`() throws {
         let cluster = try makeCluster()
         try cluster.produce(1)
