@@ -335,7 +335,10 @@ package final class ExtentRewriter: PartitionObserver, @unchecked Sendable {
         guard let term = uploadingTerm(partition, evacuating: repack.isEvacuation) else {
             return []
         }
-        return partition.log.remote.extents.filter { $0.content?.object == repack.object }
+        // Recovery points omit hidden records, so a new object with them would seem sparse again.
+        let start = repack.isEvacuation ? .zero : partition.log.visibleStartOffset
+        return partition.log.remote.extents(from: start)
+            .filter { $0.content?.object == repack.object }
             .compactMap { $0.clamped(to: partition.log.logStartOffset..<Offset.max) }
             .map { (partition, term, $0) }
     }

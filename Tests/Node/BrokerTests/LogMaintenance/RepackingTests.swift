@@ -14,12 +14,15 @@ import Testing
 /// Dead bytes leave objects that other partitions still use.
 struct RepackingTests {
     /// Two topics that share objects: one interval's records of two partitions each.
-    private func sharing(nodes: Int) throws -> (cluster: TieredCluster, shared: Set<String>) {
+    private func sharing(
+        nodes: Int,
+        hasUndo: Bool = false
+    ) throws -> (cluster: TieredCluster, shared: Set<String>) {
         let cluster = try TieredCluster(nodes) {
             $0.objectStorage?.recoveryIntervalMilliseconds = 2_000
             $0.objectStorage?.keptRecoveryPoints = 2
         }
-        try cluster.nodes.keepNothingForUndo()
+        try hasUndo ? cluster.nodes.waitForUndoLevel() : cluster.nodes.keepNothingForUndo()
         for topic in ["kept", "deleted"] { try cluster.createTopic(topic, partitions: 2) }
         func objects(_ topic: String) throws -> Set<String> {
             Set(
@@ -66,6 +69,26 @@ struct RepackingTests {
         expectEqual(repacked.map(\.uploaded), times)
         cluster.run(seconds: 8)
         try expectEqual(cluster.remote("kept").extents, repacked)
+    }
+
+    @Test func `hidden records do not make their neighbours move again and again`() throws {
+        let (cluster, shared) = try sharing(nodes: 1, hasUndo: true)
+        func extents(_ topic: String) throws -> [RemoteExtent] {
+            try (0..<2).flatMap { try cluster.remote(topic, $0).extents }
+        }
+        _ = try cluster.nodes.truncate("deleted", before: -1, -1)
+        try cluster.wait("the other topic has left the objects") {
+            try shared.isDisjoint(with: extents("kept").compactMap(\.content?.object.key))
+        }
+        cluster.run(seconds: 8)
+        let settled = try extents("kept") + extents("deleted")
+        cluster.run(seconds: 20)
+        try expectEqual(extents("kept") + extents("deleted"), settled)
+
+        for act in try cluster.nodes.hidingActs() { try cluster.nodes.undoHiding(act) }
+        for index in 0..<Int32(2) {
+            try expectEqual(cluster.uploaded("deleted", index), cluster.produced("deleted", index))
+        }
     }
 
     @Test func `a damaged object is replaced from the disk, not copied`() throws {
