@@ -10,6 +10,9 @@ package struct TableOptions: Sendable {
     package var rollbackGraceMilliseconds: Milliseconds = 86_400_000
 
     package init() {}
+
+    /// Before a new writer's first search, and after a search has failed.
+    var shortSweepInterval: Nanoseconds { sweepInterval / 10 }
 }
 
 /// Why a table cannot advance now, as a clause for the health.

@@ -23,7 +23,7 @@ final class TableSweeper: @unchecked Sendable {
     init(on node: TableNode) {
         self.node = node
         // The first sweep comes early, or a table whose writer changes often would never have one.
-        state = .waiting(until: node.now + node.options.sweepInterval / 10)
+        state = .waiting(until: node.now + node.options.shortSweepInterval)
     }
 
     /// Begins a sweep if one is due; returns true once after each search of the folder.
@@ -38,7 +38,10 @@ final class TableSweeper: @unchecked Sendable {
                 state = .ended(hasListed: await sweep(table.folder))
             }
         case .ended(let hasListed):
-            state = .waiting(until: node.now + node.options.sweepInterval)
+            // The health shows a failure until a sweep succeeds.
+            let pause =
+                failure == nil ? node.options.sweepInterval : node.options.shortSweepInterval
+            state = .waiting(until: node.now + pause)
             return hasListed
         case .waiting, .running: break
         }

@@ -28,12 +28,13 @@ struct TableWriterTests {
     private func makeCluster(
         _ count: Int = 1,
         partitions: Int32 = 1,
+        sweepInterval: Nanoseconds = .seconds(10),
         _ configs: [String: String] = [:]
     ) throws -> TieredCluster {
         let cluster = try TieredCluster(count) {
             $0.tables.upkeep.graceMilliseconds = 60_000
             $0.tables.rollbackGraceMilliseconds = 300_000
-            $0.tables.sweepInterval = .seconds(10)
+            $0.tables.sweepInterval = sweepInterval
             $0.objectStorage?.recoveryIntervalMilliseconds = 30_000
             $0.objectStorage?.keptRecoveryPoints = 2
         }
@@ -167,16 +168,24 @@ struct TableWriterTests {
     }
 
     @Test func `writers that last for less than a sweep's interval delete orphans too`() throws {
-        let cluster = try makeCluster()
+        let cluster = try makeCluster(sweepInterval: TableOptions().sweepInterval)
         let folder = "tables/\(try unwrap(cluster.table).folder)/"
         let orphan = folder + TableFile(version: 1, attempt: 7, checksum: 1).key
         cluster.store.objects[orphan] = ByteSlice("orphan")
         for _ in 0..<3 {
             cluster[1].kill()
             try cluster.start([cluster[1]])
-            cluster.run(seconds: 5)
+            cluster.run(seconds: 300)
         }
         expectNil(cluster.store.objects[orphan])
+    }
+
+    @Test func `a sweep that has failed is repeated soon`() throws {
+        let cluster = try makeCluster(sweepInterval: TableOptions().sweepInterval)
+        cluster.store.condition = .down
+        try cluster.wait("the warning", seconds: 200) { cluster.warnings == ["table_stalled"] }
+        cluster.store.condition = .healthy
+        try cluster.wait("its end", seconds: 120) { cluster.warnings.isEmpty }
     }
 
     @Test func `after a rollback all files stay for a while`() throws {
