@@ -260,7 +260,7 @@ test-object-storage: setup-all-tests build ## tiering, restores and replication 
 
 test-tables: setup-all-tests build ## ClickHouse, Polars and DuckDB read tables, and one table gets 1,440 commits
 	@scripts/setup --table-readers
-	$(PYTEST_RELEASE) -m long_tables Tests/Clients Tests/Cluster
+	for tests in Clients Cluster; do $(PYTEST_RELEASE) -m long_tables Tests/$$tests || exit 1; done
 
 test-timing: setup-all-tests build ## bounds on wall-clock time, one test at a time; needs an idle machine
 	$(PYTEST_RELEASE) -m timing Tests/Clients
