@@ -61,7 +61,13 @@ package struct Checkpoint: Sendable, Equatable {
     package func write(to directory: PartitionDirectory, format: LogFormat) throws(FileError) {
         var whole = self
         whole.extentFiles = nil
-        try whole.stage(in: directory, format: format, reusingFile: false, .file)
+        do {
+            try whole.stage(in: directory, format: format, reusingFile: false, .file)
+        } catch {
+            // A follower that needs a snapshot can free its old segments only by installing one.
+            guard error.reason == .noSpace, let reserve = directory.reserve else { throw error }
+            return try reserve.replace(in: directory, with: whole, format, for: .other)
+        }
         try Self.publish(in: directory, on: nil, .file)
     }
 

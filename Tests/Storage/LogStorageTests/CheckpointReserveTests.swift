@@ -61,6 +61,25 @@ struct CheckpointReserveTests {
         expectEqual(Self.segmentCount(log), 1)
     }
 
+    @Test func `a snapshot without records replaces a log, and frees its segments`() throws {
+        let (leader, follower) = (try Self.makeLog(segments: 5), try Self.makeLog(segments: 3))
+        try Self.remove(before: 5, in: leader)
+        let (snapshot, sizes) = (leader.log.snapshot(), Self.reserveSizes(follower))
+        let intake = LogSnapshotIntake(
+            directory: follower.log.directory,
+            raftIndex: snapshot.raftIndex,
+            membership: ByteSlice(),
+            configuration: follower.log.configuration,
+            own: follower.log.prefix
+        )
+        try intake.write(snapshot.read(at: 0, count: Int(snapshot.byteCount)))
+        follower.log.beginReplacing()
+        follower.log.finishReplacing(with: try intake.install())
+        expectEqual(follower.log.logStartOffset, 5)
+        expectEqual(Self.segmentCount(follower), 0)
+        expectEqual(Self.reserveSizes(follower), sizes)
+    }
+
     @Test func `a checkpoint that the quarantine has too is not overwritten`() throws {
         let log = try Self.makeLog(segments: 3)
         try log.disk.link(DirectlyWrittenLog.path + "/checkpoint", to: "/data/kept")
