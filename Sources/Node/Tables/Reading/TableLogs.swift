@@ -137,12 +137,25 @@ final class TableLogs: LongCallHandler {
             start: outcome.logStartOffset,
             end: outcome.lastStableOffset,
             compactedEnd: CompactionState(partition.log.sections).upTo,
-            divergence: outcome.diverging?.endOffset ?? (isBeyond ? outcome.highWatermark : nil),
+            divergence: outcome.diverging?.endOffset
+                ?? (isBeyond ? outcome.highWatermark : divergence(of: cursor, in: partition)),
             aborted: outcome.aborted.map {
                 .init(producerID: $0.producerID, firstOffset: $0.firstOffset)
             },
             batches: outcome.records.joined() ?? ByteSlice()
         )
+    }
+
+    /// Where the log diverges before a cursor that its start has passed; a read does not check that.
+    private static func divergence(of cursor: LogCursor, in partition: Partition) -> Offset? {
+        let log = partition.log
+        guard cursor.offset < log.visibleStartOffset else { return nil }
+        let known = log.epochs.endOffset(
+            of: cursor.epoch,
+            current: partition.leaderEpoch ?? .none,
+            logEnd: log.logEndOffset
+        )
+        return known.epoch != .none && known.end < cursor.offset ? known.end : nil
     }
 }
 

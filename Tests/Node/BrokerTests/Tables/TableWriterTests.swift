@@ -148,6 +148,29 @@ struct TableWriterTests {
         expectEqual(cluster.store.objects.keys.filter { $0.hasPrefix("tables/") }, [])
     }
 
+    @Test func `rows that the log has lost are reported, also if its start has passed them`() throws
+    {
+        let cluster = try makeCluster(1, ["write.caching": "true"])
+        try cluster.produce(1)
+        cluster.run(seconds: 10)
+        try cluster.produceToAll(1, records: 4)
+        try cluster.wait("the rows") { cluster.table?.progress.totals.rows == 5 }
+        cluster.store.condition = .down
+        cluster[1].disk.cutPower()
+        cluster[1].kill()
+        try cluster.start([cluster[1]])
+        try cluster.wait("the skipped offsets") {
+            try cluster.on(cluster.leader()) { $0.log.logEndOffset } == 1_000_001
+        }
+        try cluster.nodes.truncate(Self.topic, before: -1)
+        cluster.store.condition = .healthy
+        try cluster.wait("the gaps") { cluster.table?.progress[0].next == 1_000_001 }
+        expectEqual(
+            cluster.table?.progress.gaps.filter { $0.cause == .diverged }.map { $0.start..<$0.end },
+            [1..<5]
+        )
+    }
+
     @Test func `a new writer counts the delay from the last commit`() throws {
         let cluster = try makeCluster(3)
         cluster.store.condition = .down
