@@ -194,7 +194,9 @@ struct SwarmFullDisks {
         if let topic = await site.topic(remedy.topic) {
             world.deletes(topic.name)
             switch remedy {
-            case .retention: _ = await site.requests.configure(topic, ("retention.ms", "1"))
+            case .retention:
+                await acceptClockIfExpiryIsPaused()
+                _ = await site.requests.configure(topic, ("retention.ms", "1"))
             case .topic: _ = await site.requests.delete(topic, byID: true)
             case .records:
                 for partition in topic.leaders.indices {
@@ -213,6 +215,14 @@ struct SwarmFullDisks {
             $0.state == .kept && $0.topic == remedy.topic
         }
         if let kept { _ = await site.calls.purge(act: "\(kept.id)") }
+    }
+
+    /// After a clock has jumped, the health says that nothing expires by time, and names this remedy.
+    private func acceptClockIfExpiryIsPaused() async {
+        guard world.nodes.contains(where: { $0.node?.admin.clusterClock.mayExpire == false })
+        else { return }
+        let seconds = site.client.loop.clock.wallMilliseconds / 1_000
+        _ = await site.configure(.broker, "", [(ClockAcceptance.key.name, "\(seconds)")])
     }
 
     /// Names a segment of the topic that takes space on one of these nodes.

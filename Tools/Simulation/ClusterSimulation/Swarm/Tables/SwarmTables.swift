@@ -173,7 +173,11 @@ struct TableDeletion: SwarmAct {
             let isBack =
                 image.tables[table.folder]?.state == .live
                 && image.topic(table.topicID)?.writesTable == true
-            return isBack ? nil : "the table \(table.folder) does not return"
+            guard !isBack else { return nil }
+            let state = image.tables[table.folder].map { "\($0.state)" } ?? "forgotten"
+            let acts = image.undo.acts(of: table.topicID).map(\.id)
+            return
+                "the table \(table.folder) does not return: it is \(state), with the acts \(acts)"
         }
     }
 }
