@@ -191,7 +191,8 @@ def test_records_that_a_standby_cannot_get_back_are_a_named_loss(cluster_factory
     assert "records:orders" in refused.stderr
     done = switch(standby, primary, tmp_path, "--accept", "records:orders")
     assert (
-        "Topic orders is promoted. No transaction was aborted. The topic lacks 3 of the source's"
+        "Topic orders is promoted. No transaction was aborted. The topic lacks 3 of the offsets"
+        " that the source last reported."
         in done.stdout
     )
 
