@@ -302,7 +302,10 @@ package final class Partition: @unchecked Sendable {
     /// Confirms that no other replica had become leader when this was called.
     package func confirmsLead() async -> Bool {
         if replica.isAlone { return true }
-        return (try? await replica.readIndex()) != nil
+        let term = replica.info.term
+        guard (try? await replica.readIndex()) != nil else { return false }
+        // A replica that is deposed meanwhile gets the read index from its successor.
+        return replica.info.isLeader && replica.info.term == term
     }
 
     /// Fails the produces that have timed out; their batches may still be committed.

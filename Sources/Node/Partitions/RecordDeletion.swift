@@ -39,9 +39,14 @@ extension PartitionShard {
         of id: TopicPartition,
         group: UInt64,
         before offset: Offset
-    ) -> RecordDeletion {
-        partition(id, of: group).map { RecordDeletion(before: offset, in: $0) }
-            ?? .refused(.notLeaderOrFollower)
+    ) async -> RecordDeletion {
+        guard let partition = partition(id, of: group) else {
+            return .refused(.notLeaderOrFollower)
+        }
+        let plan = RecordDeletion(before: offset, in: partition)
+        if case .refused(let error) = plan, error != .offsetOutOfRange { return plan }
+        // A deposed leader lacks its successor's records, so it finds too little to delete.
+        return await partition.confirmsLead() ? plan : .refused(.notLeaderOrFollower)
     }
 
     /// The act under which ``deleteRecords(of:group:before:act:)`` would hide records; 0 for none.

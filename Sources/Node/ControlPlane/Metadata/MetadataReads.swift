@@ -45,11 +45,9 @@ extension MetadataService {
         guard let partition, pipeline.isLeading else {
             throw .init(.notController, "this node does not lead the metadata")
         }
-        do {
-            _ = try await partition.replica.readIndex()
-            notifyApplied()
-        } catch {
-            throw .init(.notController, "leadership of the metadata is in doubt: \(error)")
+        guard await partition.confirmsLead() else {
+            throw .init(.notController, "no majority confirms that this node leads the metadata")
         }
+        notifyApplied()
     }
 }

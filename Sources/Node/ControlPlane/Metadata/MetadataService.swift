@@ -452,16 +452,30 @@ package actor MetadataService: LoopActor, MetadataStore, MetadataWriter, Replica
         }
         let isEarly = acknowledgement == .leader && command.mayBeAcknowledgedEarly
         let (running, now) = (runningNodes, clock.now)
-        return await decide(until: isEarly ? .written : .committed) { controller in
-            guard case .registerBroker(let broker, _) = command.request else {
-                return controller.handle(command, at: now)
-            }
-            return FeatureFinalization.register(
-                broker,
-                by: command,
-                running: running,
-                with: &controller
-            )
+        var hasRecords = false
+        let attempt = await decide(until: isEarly ? .written : .committed) { controller in
+            let decision =
+                if case .registerBroker(let broker, _) = command.request {
+                    FeatureFinalization.register(
+                        broker,
+                        by: command,
+                        running: running,
+                        with: &controller
+                    )
+                } else {
+                    controller.handle(command, at: now)
+                }
+            hasRecords = !decision.records.isEmpty
+            return decision
+        }
+        guard case .responded = attempt, !hasRecords, !isEarly else { return attempt }
+        // No commit has shown that this node still leads. A successor may have changed what the
+        // command found to be in order.
+        do {
+            try await confirmLeading()
+            return attempt
+        } catch {
+            return .notLeading(error)
         }
     }
 

@@ -93,6 +93,11 @@ struct OffsetDeleteHandler: RequestHandler {
             response.errorCode = ErrorCode.invalidGroupId.rawValue
             return response
         }
+        // A deposed coordinator lacks its successor's commits, and would find nothing to delete.
+        guard await groups.confirmsLead(key: request.groupId) else {
+            response.errorCode = await groups.refusal(key: request.groupId).rawValue
+            return response
+        }
         let image = cache.image
         let reply = await groups.request(key: request.groupId) { coordinator, token, now in
             coordinator.deleteOffsets(request, by: context.requester, token: token, now: now) {
