@@ -83,6 +83,7 @@ package final class Node: Sendable {
     package var remains: RemainsPurge { undoLayer.remains }
     package var conditions: NodeConditions { partitions.localNode.conditions }
     package var failedDisks: FailedDisks { partitions.localNode.failedDisks }
+    package var bucket: Bucket? { partitions.features.objectStorage?.bucket }
     package var balancer: BalancerService { control.balancer }
     package var audit: AuditLog { clients.audit }
     package var authorizer: Authorizer { control.metadata.authorizer }

@@ -5,6 +5,7 @@ import ClusterMetadata
 import KafkaHistory
 import KafkaProtocol
 import KafkaWire
+import ObjectStorage
 import Platform
 import Simulator
 
@@ -76,7 +77,7 @@ final class BucketReplicationProbe: @unchecked Sendable {
     private func create() async throws(Abandoned) -> UndoRequests.Topic {
         let configs = replication.configs + [("undo.enable", "false")]
         await site.requests.create(Self.name, partitions: Self.partitions, configs: configs)
-        try await site.eventually { outOfSync }
+        try await site.eventually { outOfSync ?? unconfirmedPrefix }
         return try await site.obtain("listing \(Self.name)") { await site.topic(Self.name) }
     }
 
@@ -196,6 +197,12 @@ final class BucketReplicationProbe: @unchecked Sendable {
             }
         }
         return nil
+    }
+
+    /// A node of a new cluster sends its batches directly until it knows the prefix as its own.
+    private var unconfirmedPrefix: String? {
+        world.nodes.first { $0.node?.bucket?.ownership.isConfirmed == false }
+            .map { "node \($0.id) has not confirmed the bucket's prefix" }
     }
 
     private var traffic: Traffic {
