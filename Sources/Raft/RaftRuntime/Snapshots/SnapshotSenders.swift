@@ -105,11 +105,12 @@ final class SnapshotSenders: @unchecked Sendable {
     }
 
     private func startNext(_ manager: RaftReplicaManager) {
+        let now = manager.loop.clock.monotonicNanoseconds
         for transfer in transfers where !transfer.isStarted && !transfer.isEnded {
             let isLearner = transfer.replica.node.membership.learners.contains(transfer.peer)
             let slots =
                 isLearner ? transfer.replica.learnerPacer.snapshotSlots : manager.snapshotLimits
-            guard slots.takeSending(to: transfer.peer, now: transfer.now) else { continue }
+            guard slots.takeSending(to: transfer.peer, now: now) else { continue }
             guard let content = Self.open(transfer.replica) else {
                 slots.giveSending()
                 fail(transfer)
@@ -353,7 +354,10 @@ final class SnapshotSenders: @unchecked Sendable {
                 continue
             }
             let timeout = transfer.wasRefused ? 1 : UInt64(manager.config.snapshotRetryTicks)
-            if blocksOtherPeers(transfer) {
+            if isStalled(transfer),
+                transfer.slots?.noteStall(of: transfer.peer, now: transfer.now) == true
+            {
+                // Another follower waits for the slot.
                 fail(transfer)
             } else if now >= transfer.lastActivity + timeout {
                 retry(transfer)
@@ -363,11 +367,10 @@ final class SnapshotSenders: @unchecked Sendable {
         startNext(manager)
     }
 
-    /// Whether another follower waits for the slot, and the transfer has had no progress in all its tries.
-    private func blocksOtherPeers(_ transfer: Transfer) -> Bool {
+    /// Whether the transfer has had no progress in all its tries.
+    private func isStalled(_ transfer: Transfer) -> Bool {
         let limit = UInt64(Self.maxTries * transfer.manager.config.snapshotRetryTicks)
-        guard transfer.manager.ticks >= transfer.lastProgress + limit else { return false }
-        return transfer.slots?.noteStall(of: transfer.peer, now: transfer.now) == true
+        return transfer.manager.ticks >= transfer.lastProgress + limit
     }
 
     private func retry(_ transfer: Transfer) {
