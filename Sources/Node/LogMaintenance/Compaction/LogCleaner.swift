@@ -318,7 +318,7 @@ package final class LogCleaner: PartitionObserver, CompactedReadGate, @unchecked
     private func renewLease(of partition: Partition) async -> Bool {
         loop.preconditionInEventLoop()
         let asked = loop.clock.monotonic
-        guard await partition.confirmsLead() else { return false }
+        guard (try? await partition.replica.readIndex()) != nil else { return false }
         let retention = partition.configuration.compaction?.deleteRetentionMilliseconds ?? .max
         let lease = min(retention / 10, Self.maxLeaseMilliseconds).inNanoseconds
         progress[partition].servesUntil = asked + lease
