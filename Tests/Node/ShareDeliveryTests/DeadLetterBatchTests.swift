@@ -175,6 +175,14 @@ struct DeadLetterBatchTests {
         expectEqual(field("message", of: records[2])?.hasSuffix("no longer has the record"), true)
     }
 
+    @Test func `a letter whose record was removed is an incident if it should have a copy`() {
+        var format = format()
+        let written = round(0..<3, of: [batch(["b"], at: 1)], format)
+        expectEqual(written.flatMap(\.incidents.values).map(\.count), [2])
+        format.copiesRecords = false
+        expectTrue(round(0..<3, of: [], format).allSatisfy(\.incidents.isEmpty))
+    }
+
     @Test func `a round ends although millions of letters are owed`() {
         let written = round(0..<5_000_000, of: [], format())
         #expect(written.compactMap(\.batch).reduce(0) { $0 + $1.bytes.count } <= 2 << 20)

@@ -9,6 +9,8 @@ import Synchronization
 enum DeadLetterIncident: CaseIterable, Sendable {
     case tooLarge
     case unreadable
+    /// The log no longer had the record that the letter should have copied.
+    case removed
     /// The record is a letter already, and gets no other.
     case circle
 }
@@ -30,7 +32,7 @@ final class DeadLetterIncidents: Sendable {
         limiter = LogLimiter(every: .seconds(60), clock: clock)
         incomplete = metrics.counter(
             "chronik_dead_letters_incomplete_total",
-            "Dead letters that lack their record, because it is too large or cannot be read."
+            "Dead letters that lack their record, because it is too large, unreadable or removed."
         )
         circles = metrics.counter(
             "chronik_dead_letter_circles_total",
@@ -94,6 +96,10 @@ final class DeadLetterIncidents: Sendable {
                 "the dead letter for \(record) lacks the record, since the broker cannot read its"
                     + " batch; the letter's message in \(format.target) says more; have the"
                     + " producer send smaller, well-formed batches"
+            case .removed:
+                "the dead letter for \(record) lacks the record, which was removed from the log"
+                    + " before the letter could be written; unless it was deleted on purpose, have"
+                    + " the producer send the job again, and keep free space on the disks"
             case .circle:
                 "\(record) is a dead letter already, and got no other in \(format.target), since"
                     + " that would be a circle; it stays in \(format.source.topic); unsubscribe the"

@@ -234,6 +234,7 @@ struct DeadLetterRound: ~Copyable {
 
     private mutating func settle(_ letter: DeadLetter, from origin: RecordBatch?) {
         current.settle(letter.offset, as: .deadLettered)
+        if origin == nil, format.copies(letter.cause) { current.count(.removed, at: letter.offset) }
         guard let omission = letter.omission else { return }
         current.count(letter.isReduced ? .tooLarge : .unreadable, at: letter.offset)
         guard omission == .unreadable, let origin else { return }

@@ -37,7 +37,10 @@ struct DeposedLeaderTests {
             try expectEqual(cluster.ask(request, version: 1, of: leader).errors, [])
         }
         cutOff(leader)
-        try expectEqual(cluster.ask(request, version: 1, of: leader).errors, [.requestTimedOut])
+        try expectEqual(
+            cluster.ask(request, version: 1, of: leader).errors,
+            [.coordinatorNotAvailable]
+        )
     }
 
     @Test func `a deletion of records needs a majority even if there are none`() throws {

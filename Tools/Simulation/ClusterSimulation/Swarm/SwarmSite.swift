@@ -327,7 +327,8 @@ final class SwarmSite: @unchecked Sendable {
             if let loss = found.losses { excuse(loss, of: partition) }
         }
         let namesLostJobs = health.warnings.contains {
-            if case .condition(_, "jobs_lost", _, _) = $0 { true } else { false }
+            guard case .condition(_, let kind, _, _) = $0 else { return false }
+            return kind == "jobs_lost" || kind == "dead_letter_incomplete"
         }
         // A disk that stays full ends the queue's hold on retention.
         if namesLostJobs, !world.filledDisks.isEmpty, let end = world.diskFullUntil {
