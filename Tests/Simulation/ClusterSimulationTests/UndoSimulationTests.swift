@@ -44,5 +44,7 @@ struct UndoLedgerTests {
         let file = values[0] + Array("uu".utf8) + values[1] + Array("undo".utf8)
         expectEqual(UndoLedger.names(in: file), ["t:1", "t:12"])
         expectEqual(UndoLedger.names(in: []), [])
+        // What compression leaves of a value.
+        expectEqual(UndoLedger.names(in: Array((UndoLedger.mark + "6;xk3").utf8)), [])
     }
 }

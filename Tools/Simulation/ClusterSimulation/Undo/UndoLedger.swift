@@ -65,8 +65,11 @@ struct UndoLedger {
                 guard all.count - position >= mark.count, memcmp(hit, mark, mark.count) == 0 else {
                     continue
                 }
-                let name = all[(position + mark.count - 1)...].prefix(40)
-                    .prefix { $0 != UInt8(ascii: ";") }
+                let rest = all[(position + mark.count - 1)...]
+                let name = rest.prefix(40).prefix { $0 != UInt8(ascii: ";") }
+                // Zstandard keeps the bytes that it could not match side by side, which can turn the
+                // name 12596 into 6. No codec leaves a run of the filler.
+                guard rest.dropFirst(name.count).starts(with: ";xxxxxxxx".utf8) else { continue }
                 names.append(String(decoding: name, as: UTF8.self))
             }
         }
