@@ -3,6 +3,7 @@ import ControlPlane
 import KafkaClient
 import KafkaProtocol
 import NodeCore
+import Partitions
 import Platform
 
 /// The dependencies that the parts of the link service share, all on the first event loop.
@@ -19,6 +20,8 @@ struct LinkContext: Sendable {
 
     var image: MetadataImage { cluster.image }
     var loop: EventLoop { cluster.loop }
+    /// The epoch in which this node leads the metadata; `nil` if it does not.
+    var leaderEpoch: LeaderEpoch? { cluster.localNode.leaders.epoch(of: MetadataPartition.groupID) }
     var findings: FindingsCall { FindingsCall(cluster: cluster, board: mirrors.local.board) }
 
     func topicRules(of link: ClusterLink) -> TopicRules {

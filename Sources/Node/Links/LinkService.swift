@@ -110,8 +110,7 @@ package actor LinkService: LoopActor, LinkBackend {
     private func schedule() {
         timer.take()?.cancel()
         let image = context.image
-        let leaders = context.cluster.localNode.leaders
-        let isLeader = leaders.epoch(of: MetadataPartition.groupID) != nil
+        let isLeader = context.leaderEpoch != nil
         let led = isLeader && !isStopped && !image.isRestoring ? image.links.all : []
         for (id, entry) in followers where !led.contains(where: { $0.id == id }) {
             entry.follower.onLoop { $0.disconnect() }

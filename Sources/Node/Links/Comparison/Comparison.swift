@@ -91,6 +91,8 @@ struct Comparison: Sendable {
 extension FollowedState {
     fileprivate func follow(in scope: ComparisonScope) async throws -> [Difference] {
         let (differences, changes) = try await compare(in: scope)
+        // What a deposed leader remembers as safe would take back its successor's imports.
+        guard !scope.isSuperseded else { return differences }
         let remaining = try await apply(changes, in: scope)
         return differences.filter { $0.resolution != .waiting } + remaining
     }

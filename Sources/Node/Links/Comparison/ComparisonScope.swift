@@ -32,6 +32,7 @@ struct ComparisonScope: Sendable {
     let sourceTopics: [SourceTopic]
     /// Only a round shares readings: it may be a little behind, and the next one makes up for that.
     private let shared: RoundReadings?
+    private let leaderEpoch: LeaderEpoch?
 
     /// Without `topics`, the scope is the whole link; with `isWholeLink`, they are meant to be.
     init(
@@ -49,6 +50,7 @@ struct ComparisonScope: Sendable {
         self.occasion = occasion
         self.accepted = accepted
         shared = occasion == .round ? RoundReadings() : nil
+        leaderEpoch = context.leaderEpoch
         sourceTopics = try await source.topics().topics
         let all = MirroredTopics(context.image).all(of: link)
         let selected = topics ?? all
@@ -57,6 +59,9 @@ struct ComparisonScope: Sendable {
         self.isWholeLink =
             isWholeLink || all.allSatisfy { ids.contains($0.topic.id) || $0.mirror.isCommitted }
     }
+
+    /// Whether this is a round whose node has since lost the leadership of the metadata.
+    var isSuperseded: Bool { occasion == .round && context.leaderEpoch != leaderEpoch }
 
     /// The `topics` that are fetched, and that the source still has.
     var continuedTopics: [MirroredTopic] { continued(among: topics.filter(\.isFetched)) }
