@@ -86,6 +86,7 @@ actor LeadershipBalance: LoopActor {
             for partition in topic.partitions where !LeaderBalance.isSettled(partition, in: image) {
                 needsCheck = true
                 backoffs[partition.groupID] = nil
+                retryTimes[partition.groupID] = nil
             }
         }
         begin()

@@ -1,6 +1,7 @@
 import Admin
 import Bytes
 import ClusterMetadata
+import KafkaClient
 import KafkaMessages
 import KafkaProtocol
 import LogStorage
@@ -22,7 +23,7 @@ struct OwnRetentionTests {
 
     /// Node 1 leads five records.
     private func makeCluster(_ configs: [String: String] = [:]) throws -> TieredCluster {
-        let cluster = try TieredCluster(3)
+        let cluster = try TieredCluster(3) { $0.rack = "rack\($0.broker.nodeID)" }
         try cluster.waitForLevel4()
         try cluster.createTopic(TieredCluster.topic, Self.untiered.merging(configs) { $1 })
         try cluster.produce(5)
@@ -94,6 +95,19 @@ struct OwnRetentionTests {
         cluster.run(seconds: 2)
         expectTrue(try cluster.nodes.terms(of: TieredCluster.topic) != terms)
         expectTrue(try cluster.leader() != 1 && fetch(0, in: cluster).errorCode == 0)
+    }
+
+    @Test func `the wait for a trimmed replica does not delay a new preferred rack`() throws {
+        let cluster = try makeCluster()
+        cluster[1].kill()
+        let other: NodeID = try cluster.leader() == 2 ? 3 : 2
+        try cluster.restart(1, configs: ["log.retention.ms": "7"])
+        try cluster.wait("node 1 trims") { try cluster.starts() == [5, 0, 0] }
+        cluster.run(seconds: 20)
+        let change = (PreferredRack.key, "rack\(other)")
+        let request = IncrementalAlterConfigsRequest(.topic, TieredCluster.topic, [change])
+        try expectEqual(cluster.nodes.ask(request, version: 1).errors, [])
+        try cluster.wait("the rack leads", seconds: 5) { try cluster.leader() == other }
     }
 
     @Test func `a trimmed leader never shows its start as the cluster's`() throws {
