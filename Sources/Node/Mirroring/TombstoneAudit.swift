@@ -129,7 +129,11 @@ final class TombstoneAudit {
             let now = loop.clock.monotonic
             let wait = environment.spend(records.count, of: link, rate: rate, at: now)
             // Twice as long, so that the copying gets its turns.
-            await loop.sleep(for: 2 * min(wait, Self.longestSilence))
+            let end = now + 2 * min(wait, Self.longestSilence)
+            // The rate may be lifted meanwhile, for a promotion that waits for this audit.
+            while loop.clock.monotonic < end, environment.sources.bytesPerSecond(of: link) == rate {
+                await loop.sleep(for: min(end - loop.clock.monotonic, Self.pause))
+            }
         }
         return records
     }

@@ -43,6 +43,17 @@ struct TombstoneTests {
         try expectVerified(behind(copied, then: copied + RecordBatch.singles(5..<6)))
     }
 
+    @Test func `an audit that waits for the link's rate goes on once the rate is lifted`() throws {
+        let large = RecordBatch.singles(0..<3, bytes: 4_000)
+        let cluster = try behind(large, then: large + RecordBatch.singles(5..<6))
+        cluster.source.rate = 200
+        cluster.run(seconds: 45)
+        expectEqual(cluster.status()?.isBeingVerified, true)
+        cluster.source.rate = nil
+        cluster.run(seconds: 2)
+        expectEqual(cluster.status()?.isBeingVerified, false)
+    }
+
     @Test(arguments: ["new", nil])
     func `a value that a later record has replaced is no finding`(value: String?) throws {
         let later = [copied[0], copied[2], update(of: 1, at: 5, value: value)]
