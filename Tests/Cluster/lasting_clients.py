@@ -4,6 +4,7 @@ Run as a program, it is one application. It appends each step that it finishes t
 time. `Application` starts it and reads that file.
 """
 
+import concurrent.futures
 import contextlib
 import itertools
 import json
@@ -93,6 +94,34 @@ def copy(config, name, protocol):
                 # A partition that it has lost meanwhile begins at the committed offset anyway.
                 with contextlib.suppress(KafkaException):
                     consumer.seek(place)
+
+
+def transact_on_command(config, count):
+    """For each line of the standard input, that many producers begin or end a transaction."""
+    producers = [Producer(config | {"transactional.id": f"job-{one}"}) for one in range(count)]
+    with contextlib.closing(Consumer(config | {"group.id": "billing"})) as member:
+        group = member.consumer_group_metadata()
+
+    def begin(producer):
+        producer.begin_transaction()
+        producer.produce("orders", b"order")
+        producer.flush()
+
+    def end(producer):
+        try:
+            repeated(producer.send_offsets_to_transaction, [TopicPartition("orders", 0, 5)], group)
+            repeated(producer.commit_transaction)
+        except KafkaException as error:
+            # librdkafka fails a request that is queued for a broker when it drops that broker.
+            if error.args[0].name() != "_DESTROY_BROKER":
+                raise
+            repeated(producer.abort_transaction)
+
+    with concurrent.futures.ThreadPoolExecutor(count) as pool:
+        list(pool.map(lambda producer: repeated(producer.init_transactions), producers))
+        for _, step in zip(sys.stdin, itertools.cycle((begin, end))):
+            list(pool.map(step, producers))
+            report("done")
 
 
 def monitor(config, group):

@@ -1,6 +1,7 @@
 """Real clients meet each trigger of a hang that docs/use/clients.md lists as avoided."""
 
 import contextlib
+import signal
 import socket
 import socketserver
 import struct
@@ -21,6 +22,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 import group_offsets
 from cluster import SECONDS, eventually
 from kafka_wire import METADATA
+from lasting_clients import Application, transact_on_command
 from tiering import as_options
 
 OFFSETS, TRANSACTIONS = "__consumer_offsets", "__transaction_state"
@@ -173,6 +175,46 @@ def test_a_transaction_goes_on_after_its_producer_has_lost_all_nodes(cluster):
     address = cluster.node(1).address
     eventually(lambda: group_offsets.committed(address, "billing")["orders-0"][0] == 6,
                "the commit's marker is written")
+
+
+def test_a_transaction_goes_on_if_its_producer_loses_its_last_node_while_it_sends_offsets(
+    cluster, tmp_path
+):
+    first, second, last = cluster.nodes
+    # Each producer has an even chance to meet the two events below in the harmful order.
+    jobs = Application(tmp_path, "jobs", transact_on_command, settings(cluster.bootstrap), 20)
+
+    def step(meanwhile=lambda: None):
+        before = len(jobs.times())
+        jobs.send()
+        meanwhile()
+        eventually(lambda: len(jobs.times()) > before, "each producer finishes its step")
+
+    def respond_and_kill_at_once():
+        time.sleep(0.15)
+        jobs.process.send_signal(signal.SIGSTOP)
+        first.resume()
+        time.sleep(0.3)
+        last.kill()
+        jobs.process.send_signal(signal.SIGCONT)
+
+    with contextlib.closing(jobs):
+        # The producers connect to each node, and remember the last as the group's coordinator.
+        lead(cluster, OFFSETS, last)
+        for node in cluster.nodes:
+            lead(cluster, "orders", node)
+            step()
+            step()
+        # They count a node as down until they need it again.
+        for node in (first, second):
+            node.kill()
+            node.start().wait_ready()
+            cluster.wait_healthy()
+        lead(cluster, TRANSACTIONS, first)
+        step()
+        # It holds back its responses to AddOffsetsToTxn.
+        first.pause()
+        step(respond_and_kill_at_once)
 
 
 def test_an_admin_client_waits_for_a_coordinator_that_restarts(cluster):

@@ -6,13 +6,13 @@ import RecordAPIs
 import Synchronization
 
 /// Holds a FindCoordinator whose immediate response would lead its client into a hang.
-///
-/// A hold ends as soon as it would delay another kind of request.
 package struct CoordinatorLookups: Sendable {
     private static let longestGap = Nanoseconds.seconds(10)
     /// A client that lacks its coordinator asks more often; after a longer pause, a new gap begins.
     private static let longestPause = Nanoseconds.seconds(2)
     private static let firstLookupDelay = Nanoseconds.milliseconds(500)
+    /// The least time between two of librdkafka's searches for a coordinator that it cannot reach.
+    private static let searchInterval = Nanoseconds.seconds(1)
 
     private final class History: ConnectionState {
         enum LastLookup {
@@ -38,8 +38,12 @@ package struct CoordinatorLookups: Sendable {
         let (history, clock) = (client.state(History.self), client.loop.clock)
         let last = history.last.withLock { $0 }
         if isForGroup { client.state(GroupUse.self).note() }
-        if case .none = last, isForGroup, library == .librdkafka, client.isAtFirstAPI {
-            await awaitMetadataElsewhere(client)
+        if case .none = last, library == .librdkafka {
+            if isForGroup {
+                if client.isAtFirstAPI { await awaitMetadataElsewhere(client) }
+            } else if nodes.oneHasStopped(within: Self.longestGap) {
+                await awaitNextSearch(client)
+            }
         }
 
         // librdkafka gives up after three refusals in 300 ms, and kafka-python's admin client after
@@ -72,6 +76,17 @@ package struct CoordinatorLookups: Sendable {
         }
     }
 
+    /// Delays a producer's connection to its transaction coordinator until it may search again.
+    ///
+    /// A producer that loses its last node while it sends offsets searches for the group's
+    /// coordinator at once, with no node to ask. It searches again only when a connection opens or
+    /// closes after the interval, and the one to its transaction coordinator is the last to open.
+    private func awaitNextSearch(_ client: ClientConnection) async {
+        metrics.heldTransactionLookups.increment()
+        await client.loop.sleep(for: Self.searchInterval)
+    }
+
+    /// False as soon as the hold would delay another kind of request.
     private func mayHold(_ client: ClientConnection, until deadline: MonotonicTime) -> Bool {
         guard !client.hasEnded, client.loop.clock.monotonic < deadline else { return false }
         guard let waiting = client.waitingAPI else { return true }

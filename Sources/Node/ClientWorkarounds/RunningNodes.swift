@@ -24,4 +24,9 @@ struct RunningNodes: Sendable {
     func hasRun(_ node: NodeID, within nanoseconds: Nanoseconds) -> Bool {
         node == cache.nodeID || network?.silence(of: node) ?? .max <= nanoseconds
     }
+
+    /// Whether any node that does not run now has run in this time.
+    func oneHasStopped(within nanoseconds: Nanoseconds) -> Bool {
+        cache.image.brokers.contains { !contains($0.id) && hasRun($0.id, within: nanoseconds) }
+    }
 }

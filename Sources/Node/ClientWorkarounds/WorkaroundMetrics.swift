@@ -6,6 +6,7 @@ struct WorkaroundMetrics: Sendable {
     let closedOffsetFetches: Counter
     let heldLookups: Counter
     let heldFirstLookups: Counter
+    let heldTransactionLookups: Counter
     let closedTransactions: Counter
     let listedNodes: Counter
     let replacedControllers: Counter
@@ -23,6 +24,7 @@ struct WorkaroundMetrics: Sendable {
         closedOffsetFetches = counter("offset_fetch_closed")
         heldLookups = counter("lookup_held")
         heldFirstLookups = counter("first_lookup_held")
+        heldTransactionLookups = counter("transaction_lookup_held")
         closedTransactions = counter("transaction_closed")
         listedNodes = counter("stopped_node_listed")
         replacedControllers = counter("controller_replaced")

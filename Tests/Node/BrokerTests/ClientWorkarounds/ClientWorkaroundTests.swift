@@ -110,6 +110,30 @@ struct ClientWorkaroundTests {
         expectEqual(waits, [true, false, false, false])
     }
 
+    @Test func `librdkafka's first lookup for a transaction waits only just after a stop`() throws {
+        let cluster = try CoordinatedCluster(seed: 8)
+        let producer = try TransactionalProducer(cluster.nodes, bumpsEpoch: false)
+        let asked = try producer.coordinator()
+        var lookup = FindCoordinatorRequest()
+        (lookup.key, lookup.keyType) = (producer.id, 1)
+        func waits(_ client: TestClient) throws -> Bool {
+            let began = cluster.now
+            expectEqual(try cluster.ask(lookup, version: 2, over: client).errors, [])
+            return cluster.now - began >= .seconds(1)
+        }
+        expectTrue(try !waits(cluster.connect(to: asked)))
+
+        try unwrap(cluster.nodes.machines.first { $0.id != asked.id }).kill()
+        cluster.run(milliseconds: 50)
+        let client = try cluster.connect(to: asked)
+        let python = try cluster.connect(to: asked, software: "kafka-python")
+        expectEqual(try [client, client, python].map(waits), [true, false, false])
+
+        cluster.run(milliseconds: 10_000)
+        expectTrue(try !waits(cluster.connect(to: asked)))
+        expectEqual(asked.count(ofWorkaround: "transaction_lookup_held"), 1)
+    }
+
     // MARK: Metadata
 
     @Test(arguments: [false, true])
