@@ -60,8 +60,12 @@ struct ComparisonScope: Sendable {
             isWholeLink || all.allSatisfy { ids.contains($0.topic.id) || $0.mirror.isCommitted }
     }
 
-    /// Whether this is a round whose node has since lost the leadership of the metadata.
-    var isSuperseded: Bool { occasion == .round && context.leaderEpoch != leaderEpoch }
+    /// Whether this is a round whose node has lost the leadership of the metadata.
+    ///
+    /// That can happen before the scope is made, while the round waits for its turn.
+    var isSuperseded: Bool {
+        occasion == .round && (leaderEpoch == nil || context.leaderEpoch != leaderEpoch)
+    }
 
     /// The `topics` that are fetched, and that the source still has.
     var continuedTopics: [MirroredTopic] { continued(among: topics.filter(\.isFetched)) }

@@ -8,7 +8,7 @@ import Platform
 
 /// On the metadata leader: brings a source's topics, rules and positions to this cluster.
 ///
-/// Every step is idempotent, also when run by a leader that does not know yet that it is deposed.
+/// Every step is idempotent. A round applies nothing once its node knows that it is deposed.
 actor LinkFollower: LoopActor {
     nonisolated let loop: EventLoop
     nonisolated let comparison: Comparison
