@@ -305,7 +305,8 @@ package final class Partition: @unchecked Sendable {
         let term = replica.info.term
         guard (try? await replica.readIndex()) != nil else { return false }
         // A replica that is deposed meanwhile gets the read index from its successor.
-        return replica.info.isLeader && replica.info.term == term
+        let info = replica.info
+        return info.isLeader && info.term == term
     }
 
     /// Fails the produces that have timed out; their batches may still be committed.

@@ -45,13 +45,10 @@ extension ClusterSimulationTests {
             }
         }
         func setConnected(_ isConnected: Bool, _ some: [SimulatedNode], _ others: [SimulatedNode]) {
+            let network = plan.simulation.network
+            let change = isConnected ? network.heal : network.partition
             for one in some {
-                for other in others where isConnected {
-                    plan.simulation.network.heal(one.host, other.host)
-                }
-                for other in others where !isConnected {
-                    plan.simulation.network.partition(one.host, other.host)
-                }
+                for other in others { change(one.host, other.host) }
             }
         }
         try advanceOnSource(to: 5)

@@ -36,13 +36,12 @@ struct CredentialProtectionTests {
 
         let metadata = try unwrap(cluster.machine(1).node).admin.metadata
         let leader = try unwrap(cluster.perform { _ in await metadata.leader })
-        let others = cluster.machines.filter { $0.id != leader }.map { "node\($0.id)" }
-        for other in others { cluster.simulation.network.partition("node\(leader)", other) }
+        cluster.cutOff(leader)
         let request = AlterUserScramCredentialsRequest(setting: ["alice"])
         expectTrue(try cluster.ask(request, version: 0, of: cluster.machine(leader)).errors != [])
         expectEqual(protected, [leader])
 
-        for other in others { cluster.simulation.network.heal("node\(leader)", other) }
+        cluster.reconnect(leader)
         try expectEqual(cluster.ask(request, version: 0).errors, [])
         try cluster.eventually("all know alice") {
             cluster.up.allSatisfy { !$0.image.users.isEmpty }

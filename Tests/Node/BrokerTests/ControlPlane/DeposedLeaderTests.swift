@@ -23,12 +23,6 @@ struct DeposedLeaderTests {
         try cluster.createTopic("t", on: [[1, 2, 3]])
     }
 
-    private func cutOff(_ machine: Machine) {
-        for other in cluster.machines where other.id != machine.id {
-            cluster.simulation.network.partition("node\(machine.id)", "node\(other.id)")
-        }
-    }
-
     @Test func `a change of the metadata needs a majority even if it changes nothing`() throws {
         let controller = try cluster.metadata(of: [], by: cluster.machine(1)).controllerId
         let leader = cluster.machine(NodeID(controller))
@@ -36,7 +30,7 @@ struct DeposedLeaderTests {
         for _ in 0..<2 {
             try expectEqual(cluster.ask(request, version: 1, of: leader).errors, [])
         }
-        cutOff(leader)
+        cluster.cutOff(leader.id)
         try expectEqual(
             cluster.ask(request, version: 1, of: leader).errors,
             [.coordinatorNotAvailable]
@@ -49,7 +43,7 @@ struct DeposedLeaderTests {
         )
         let request = DeleteRecordsRequest(before: [Self.partition: -1], timeoutMs: 30_000)
         try expectEqual(cluster.ask(request, version: 2, of: leader).errors, [])
-        cutOff(leader)
+        cluster.cutOff(leader.id)
         try expectEqual(cluster.ask(request, version: 2, of: leader).errors, [.notLeaderOrFollower])
     }
 
@@ -68,7 +62,7 @@ struct DeposedLeaderTests {
         }
         let request = OffsetDeleteRequest(group: "g", [Self.partition])
         try expectEqual(cluster.ask(request, version: 0, of: coordinator).errors, [])
-        cutOff(coordinator)
+        cluster.cutOff(coordinator.id)
         try expectEqual(cluster.ask(request, version: 0, of: coordinator).errors, [.notCoordinator])
     }
 

@@ -13,8 +13,6 @@ import Testing
 
 /// When a change of the metadata is acknowledged, and what becomes of it.
 struct MetadataAcknowledgementTests {
-    private static let hosts = ["node1", "node2", "node3"]
-
     private static func leader(of cluster: NodeCluster) throws -> Machine {
         for _ in 0..<100 {
             for machine in cluster.up {
@@ -24,16 +22,6 @@ struct MetadataAcknowledgementTests {
             _ = cluster.simulation.run(for: .milliseconds(100))
         }
         return try unwrap(nil, "the metadata has no leader")
-    }
-
-    private static func cut(_ cluster: NodeCluster, _ machine: Machine, heal: Bool = false) {
-        for other in hosts where other != "node\(machine.id)" {
-            if heal {
-                cluster.simulation.network.heal("node\(machine.id)", other)
-            } else {
-                cluster.simulation.network.partition("node\(machine.id)", other)
-            }
-        }
     }
 
     private static func create(
@@ -78,14 +66,14 @@ struct MetadataAcknowledgementTests {
     @Test func `a leader that is cut off acknowledges nothing at quorum`() throws {
         let cluster = try NodeCluster(seed: 21)
         let leader = try Self.leader(of: cluster)
-        Self.cut(cluster, leader)
+        cluster.cutOff(leader.id)
         try expectNil(Self.create("never", cluster, leader, milliseconds: 200))
     }
 
     @Test func `a producer that gets no id for want of a majority gets a retriable error`() throws {
         let cluster = try NodeCluster(seed: 24)
         let leader = try Self.leader(of: cluster)
-        Self.cut(cluster, leader)
+        cluster.cutOff(leader.id)
         var request = InitProducerIdRequest()
         request.transactionalId = nil
         let response = try cluster.ask(request, version: 4, of: leader)
@@ -101,14 +89,14 @@ struct MetadataAcknowledgementTests {
             cluster.up.allSatisfy { $0.topic("kept") != nil }
         }
         try expectEqual(Self.metric(Self.early, of: leader), "\(Self.early) 0")
-        Self.cut(cluster, leader)
+        cluster.cutOff(leader.id)
         try expectEqual(Self.create("lost", cluster, leader, milliseconds: 100), 0)
         expectNil(leader.topic("lost"))
         try expectEqual(Self.metric(Self.early, of: leader), "\(Self.early) 1")
         // The others go on without it.
         let others = cluster.up.filter { $0.id != leader.id }
         try expectEqual(Self.create("other", cluster, others[0], milliseconds: 20_000), 0)
-        Self.cut(cluster, leader, heal: true)
+        cluster.reconnect(leader.id)
         try cluster.eventually("all nodes know the topic") {
             cluster.up.allSatisfy { $0.topic("other") != nil }
         }
@@ -120,10 +108,10 @@ struct MetadataAcknowledgementTests {
     @Test func `what the leader acknowledged and the others get is kept`() throws {
         let cluster = try NodeCluster(seed: 23, metadataAcknowledgement: .leader)
         let leader = try Self.leader(of: cluster)
-        Self.cut(cluster, leader)
+        cluster.cutOff(leader.id)
         try expectEqual(Self.create("late", cluster, leader, milliseconds: 50), 0)
         // Before anybody misses it.
-        Self.cut(cluster, leader, heal: true)
+        cluster.reconnect(leader.id)
         try cluster.eventually("all nodes know the topic") {
             cluster.up.allSatisfy { $0.topic("late") != nil }
         }

@@ -63,9 +63,7 @@ struct MarkerWriterTests {
         try expectEqual(world.produce(World.request()), [.appended(0)])
         try world.cluster.deleteTopic("t")
         try expectEqual(world.write(), [.unknownTopicOrPartition])
-        for other in ["node2", "node3"] {
-            world.cluster.simulation.network.partition("node1", other)
-        }
+        world.cluster.cutOff(1)
         try expectEqual(world.write(), [.notLeaderOrFollower])
     }
 

@@ -114,9 +114,7 @@ struct TransactionCoordinatorTests {
         try producer.end(commits: true)
         try producer.wait(for: "CompleteCommit")
         let coordinator = try producer.coordinator()
-        for other in cluster.machines where other.id != coordinator.id {
-            cluster.simulation.network.partition("node\(coordinator.id)", "node\(other.id)")
-        }
+        cluster.cutOff(coordinator.id)
         let response = try cluster.ask(
             producer.endRequest(commits: true),
             version: 3,

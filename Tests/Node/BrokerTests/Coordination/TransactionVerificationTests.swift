@@ -239,9 +239,7 @@ struct TransactionVerificationTests {
             return ErrorCode(rawValue: response.errorCode)
         }
         try expectEqual(found(), .clusterAuthorizationFailed)
-        for other in ["node1", "node3"] {
-            world.cluster.simulation.network.partition("node2", other)
-        }
+        world.cluster.cutOff(2)
         try expectEqual(found(), .coordinatorNotAvailable)
     }
 

@@ -66,6 +66,19 @@ final class NodeCluster: @unchecked Sendable {
 
     var up: [Machine] { machines.filter { $0.node != nil && $0.platform?.isOn == true } }
 
+    /// Separates the node from all other nodes; clients still reach it.
+    func cutOff(_ id: NodeID) {
+        for other in machines where other.id != id {
+            simulation.network.partition("node\(id)", "node\(other.id)")
+        }
+    }
+
+    func reconnect(_ id: NodeID) {
+        for other in machines where other.id != id {
+            simulation.network.heal("node\(id)", "node\(other.id)")
+        }
+    }
+
     /// Runs until a condition holds, which is looked at after each millisecond with an event.
     func eventually(
         _ what: String,

@@ -85,9 +85,7 @@ struct AuditedChangeTests {
         let metadata = try unwrap(cluster.machine(1).node).admin.metadata
         let leader = try unwrap(cluster.perform { _ in await metadata.leader })
         let client = try secured.connect(to: leader)
-        for other in cluster.machines where other.id != leader {
-            cluster.simulation.network.partition("node\(leader)", "node\(other.id)")
-        }
+        cluster.cutOff(leader)
         let request = AlterUserScramCredentialsRequest(setting: ["bob"])
         try expectEqual(secured.ask(request, version: 0, over: client).errors, [.requestTimedOut])
         expectEqual(

@@ -88,9 +88,7 @@ struct LaggingLoginTests {
     func `a node that is cut off admits whom it knows, and refuses nobody for good`(
         mechanism: SaslMechanism
     ) throws {
-        for other in cluster.nodes.machines where other.id != slow.id {
-            cluster.nodes.simulation.network.partition("node\(other.id)", "node\(slow.id)")
-        }
+        cluster.nodes.cutOff(slow.id)
         try expectEqual(logIn(mechanism, "alice", "wrong"), .closed)
         try expectEqual(logIn(mechanism, "nobody", "wrong"), .closed)
         expectEqual(cluster.audit.events.count { "\($0)".contains("may be out of date") }, 2)
