@@ -213,6 +213,9 @@ package actor PartitionShard: LoopActor {
         applyRetention(to: partitions.values.sorted { $0.groupID < $1.groupID })
     }
 
+    /// Keeps that many bytes fewer of flushed batches in memory; 0 ends the reservation.
+    package func reserveCache(_ bytes: Int) { cache.reserve(bytes) }
+
     /// Has retention applied to all partitions, as soon as current metadata confirms their limits.
     package func requestEarlyRetention() {
         for observer in features.observers {

@@ -68,12 +68,14 @@ struct TableMemory {
     private static let overheadBytes = 2 << 20
     private static let smallBytes = 2 << 20
 
+    let totalBytes: Int
     private let largeBytes: Int
     private let small: Turns
     private let large: Turns
 
     init(memoryBytes: Int) {
         let share = memoryBytes / 8
+        totalBytes = share
         largeBytes = min(128 << 20, max(Self.smallBytes, share / 4 * 3 - Self.overheadBytes))
         small = Turns(min(32, max(1, share / 4 / (Self.smallBytes + Self.overheadBytes))))
         large = Turns(max(1, share / 4 * 3 / (largeBytes + Self.overheadBytes)))

@@ -126,6 +126,7 @@ package final class TableService: @unchecked Sendable {
             // The first commit must know whether the disk has space.
             if ticks > 0 { own[id]?.check(topic, in: image) }
         }
+        if own.isEmpty != writers.isEmpty { reserveCache(own.isEmpty ? 0 : node.memory.totalBytes) }
         writers = own
         if hasEndingTables { node.eraser.check() }
         if ticks.isMultiple(of: Self.ticksPerReport) || topics.isEmpty {
@@ -135,6 +136,13 @@ package final class TableService: @unchecked Sendable {
         ticks += 1
         guard !topics.isEmpty else { return (state, ticks) = (.idle, 0) }
         _ = node.cluster.loop.schedule(in: Self.tick) { [weak self] in self?.check() }
+    }
+
+    /// The tables' memory comes out of the cache of batches, so that it is within `memory.bytes`.
+    private func reserveCache(_ bytes: Int) {
+        let shards = node.cluster.shards
+        let share = bytes / shards.count
+        for shard in shards { shard.loop.execute { shard.onLoop { $0.reserveCache(share) } } }
     }
 
     private func measureDisk() {

@@ -7,6 +7,7 @@ package final class TailCache: @unchecked Sendable {
     package let budget: Int
     package private(set) var bytes = 0
     package private(set) var unflushedBytes = 0
+    private var reservedBytes = 0
     private var evictable: [(log: ObjectIdentifier, evict: () -> Int)] = []
     private var firstEvictable = 0
 
@@ -24,6 +25,14 @@ package final class TailCache: @unchecked Sendable {
     /// Whether too many bytes would still be unflushed after `flushing` bytes are flushed.
     package func isOverBudget(without flushing: Int) -> Bool {
         unflushedBytes - flushing > budget / 2
+    }
+
+    /// Leaves this much of the budget to another use, in the place of any earlier reservation.
+    ///
+    /// Only flushed batches make room, so it takes at most the half that unflushed ones cannot have.
+    package func reserve(_ count: Int) {
+        reservedBytes = min(count, budget / 2)
+        evictIfNeeded()
     }
 
     func added(_ count: Int) {
@@ -75,7 +84,8 @@ package final class TailCache: @unchecked Sendable {
         // Also limit the entry count: if rewrites evict the batches, the budget is never reached
         // and no entry is removed.
         let mostEntries = budget / BatchWindow.overhead
-        while firstEvictable < evictable.count, bytes > budget || evictableCount > mostEntries {
+        let mostBytes = budget - reservedBytes
+        while firstEvictable < evictable.count, bytes > mostBytes || evictableCount > mostEntries {
             bytes -= evictable[firstEvictable].evict()
             firstEvictable += 1
         }

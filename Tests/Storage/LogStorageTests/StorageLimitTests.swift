@@ -172,6 +172,24 @@ struct StorageLimitTests {
         expectEqual(cache.evictableCount, 10)
     }
 
+    @Test func `a reservation evicts flushed batches, from at most half of the cache`() {
+        let cache = TailCache(budget: 8 << 20)
+        func fill() {
+            for _ in 0..<8 {
+                cache.added(1 << 20)
+                cache.flushed(1 << 20, of: ObjectIdentifier(cache)) { 1 << 20 }
+            }
+        }
+        fill()
+        cache.reserve(2 << 20)
+        expectEqual(cache.bytes, 6 << 20)
+        for (reserved, kept) in [(2, 6), (100, 4), (0, 8)] {
+            cache.reserve(reserved << 20)
+            fill()
+            expectEqual(cache.bytes, kept << 20)
+        }
+    }
+
     @Test func `a checkpoint with a right CRC and impossible numbers is refused`() throws {
         let fixture = try LogFixture()
         fixture.append(count: 2)
