@@ -29,7 +29,7 @@ package final class TailCache: @unchecked Sendable {
 
     /// Leaves this much of the budget to another use, in the place of any earlier reservation.
     ///
-    /// Only flushed batches make room, so it takes at most the half that unflushed ones cannot have.
+    /// It is at most half of the budget, because unflushed batches may need the other half.
     package func reserve(_ count: Int) {
         reservedBytes = min(count, budget / 2)
         evictIfNeeded()
