@@ -60,9 +60,13 @@ package final class IncomingReplicas: Sendable {
     }
 
     func waits(_ partition: Partition, because cause: String, canCancel: Bool) {
+        let remedy =
+            partition.groupID == MetadataPartition.groupID
+            ? "remove other files, since this node learns of no deletion until then"
+            : "delete data and run `chronik undo purge --topic TOPIC`"
         let message =
             "the replica of \(partition.id) does not fit: \(cause). It is copied once there is free"
-            + " space: enlarge the disk, or delete data and run `chronik undo purge --topic TOPIC`"
+            + " space: enlarge the disk, or \(remedy)"
             + (canCancel ? "; or end the move with `chronik cluster reassign --cancel`" : "")
         waiting.withLock { $0[partition.groupID] = message }
         lasting.holds(because: "\(partition.groupID)") { log.warning(message) }

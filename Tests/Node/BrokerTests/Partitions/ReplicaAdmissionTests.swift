@@ -49,6 +49,18 @@ struct ReplicaAdmissionTests {
         }
     }
 
+    @Test func `a node without space for the metadata's snapshot advises no deletion`() throws {
+        let cluster = try DirectWriteCluster(3)
+        let shard = try unwrap(cluster[3].node).admin.shards[0]
+        _ = try cluster.nodes.perform { _ in
+            await shard.readEach {
+                guard $0.groupID == MetadataPartition.groupID else { return }
+                shard.localNode.incoming.waits($0, because: "the disk is full", canCancel: false)
+            }
+        }
+        try awaitWarning("or remove other files, since this node learns of no", in: cluster)
+    }
+
     @Test(arguments: [true, false])
     func `a move that does not fit writes nothing, and resumes with free space`(
         bySnapshot: Bool

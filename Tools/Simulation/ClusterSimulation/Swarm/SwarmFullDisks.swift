@@ -64,6 +64,7 @@ struct SwarmFullDisks {
             try await site.eventually(.spaceNotFreed) {
                 let able = before.filter { node, incarnation, earlier in
                     !hasUsedUpReserve(node, since: node.incarnation == incarnation ? earlier : 0)
+                        && !awaitsMetadataSnapshot(node)
                 }.map(\.node)
                 // If all disks are full, one such node can hold up the others.
                 let isAll = full.count == world.nodes.count
@@ -174,6 +175,16 @@ struct SwarmFullDisks {
         else { return false }
         CoverageMark.reserveLimitReached.hit()
         return true
+    }
+
+    /// Whether the node warns of the other stated limit: it has no space for a snapshot of the metadata.
+    ///
+    /// A node needs one if it lags by a few entries just when a burst makes the others release them.
+    private func awaitsMetadataSnapshot(_ node: SimulatedNode) -> Bool {
+        node.node?.conditions.all.contains {
+            $0.kind == "replica_does_not_fit"
+                && $0.message.contains(InternalTopic.clusterMetadata.rawValue)
+        } == true
     }
 
     private func commits(of node: SimulatedNode) -> Int {
