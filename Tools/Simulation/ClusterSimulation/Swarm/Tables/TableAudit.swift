@@ -172,7 +172,8 @@ struct TableAudit {
         var keys = files.keys
         for table in image.tables.all where table.keepsRows {
             guard let head = TopicTables(image).publishedHead(of: table),
-                image.topic(table.topicID)?.writesTable == true, mayExpire(head)
+                image.topic(table.topicID)?.writesTable == true, mayExpire(head.time),
+                table.progress.rolledBackAt.map(mayExpire) ?? true
             else {
                 keys = keys.filter { !$0.hasPrefix(table.folder + "/") }
                 continue
@@ -195,10 +196,10 @@ struct TableAudit {
         return keys.min().map { "\($0) is an orphan, of \(keys.count)" }
     }
 
-    /// After a clock has jumped, the grace time may not pass within the run.
-    private func mayExpire(_ head: TableVersion) -> Bool {
+    /// After a clock has jumped, the grace time since a commit or a restore may not pass within the run.
+    private func mayExpire(_ time: ClusterTime) -> Bool {
         site.world.nodes.compactMap(\.node?.admin.clusterClock).allSatisfy {
-            $0.mayExpire && $0.now - head.time > -ClusterClock.precision
+            $0.mayExpire && $0.now - time > -ClusterClock.precision
         }
     }
 }
