@@ -238,9 +238,11 @@ struct RewindFenceTests {
 
     @Test func `a fence ends once its member must have polled, and leaves no state`() {
         remove("m")
-        advance(to: Self.fenceEnd - 1)
-        expectEqual(log.commit(120, memberEpoch: -1), .unknownMemberId)
-        advance(to: Self.fenceEnd)
+        for now in [Self.fenceEnd - 1, Self.fenceEnd, Self.fenceEnd + 999] {
+            advance(to: now)
+            expectEqual(log.commit(120, memberEpoch: -1), .unknownMemberId)
+        }
+        advance(to: Self.fenceEnd + 1_000)
         expectEqual(log.commit(120, memberEpoch: -1), ErrorCode.none)
         expectEqual(log.shard.history.fences.table.recordCount, 0)
     }
@@ -249,9 +251,23 @@ struct RewindFenceTests {
         remove("m", as: .classic)
         log.wall += PositionLog.day
         log.failOver()
-        advance(to: 59_999)
+        for now in [59_999, 60_000, 60_999] as [Uptime] {
+            advance(to: now)
+            expectEqual(log.commit(120), .unknownMemberId)
+        }
+        advance(to: 61_000)
+        expectEqual(log.commit(120), ErrorCode.none)
+    }
+
+    @Test(arguments: [false, true])
+    func `a commit that has waited out a stall of its node is refused`(cleansUpFirst: Bool) {
+        remove("m", as: .classic)
+        if cleansUpFirst {
+            log.run { shard, _ in shard.removeExpired(image: log.image, now: 90_000) }
+        }
+        advance(to: 90_000)
         expectEqual(log.commit(120), .unknownMemberId)
-        advance(to: 60_000)
+        advance(to: 91_000)
         expectEqual(log.commit(120), ErrorCode.none)
     }
 

@@ -7,9 +7,17 @@ import Platform
 /// Below feature level 6 the log has no such records, so the members are forgotten with the leadership.
 final class RemovedMemberTable {
     struct Entry {
+        /// A fence whose time is over still refuses the commits that had been sent by then.
+        enum Phase { case running, draining }
+
         let member: RemovedMember
-        let deadline: Uptime
+        var deadline: Uptime
+        var phase = Phase.running
     }
+
+    /// Counted from when a fence's end is noticed: a node that has stalled runs its timers before
+    /// it reads the requests that have arrived meanwhile.
+    private static let drainMs: Milliseconds = 1_000
 
     private let stage: RemovedMember.Stage
     private unowned let context: GroupContext
@@ -94,9 +102,18 @@ final class RemovedMemberTable {
     /// Also repeats the removals whose write has failed.
     func removeExpired(now: Uptime) -> [CoordinatorRecord] {
         Set(logged.keys).union(active.keys).sorted().flatMap { group in
+            if stage == .fenced { beginDraining(in: group, now: now) }
             let entries = active[group] ?? [:]
             let failed = (logged[group] ?? [:]).keys.filter { entries[$0] == nil }
             return remove(entries.filter { $1.deadline <= now }.keys + failed, of: group)
+        }
+    }
+
+    private func beginDraining(in group: String, now: Uptime) {
+        for (id, entry) in active[group] ?? [:]
+        where entry.phase == .running && entry.deadline <= now {
+            active[group]?[id]?.deadline = now + Self.drainMs
+            active[group]?[id]?.phase = .draining
         }
     }
 }
