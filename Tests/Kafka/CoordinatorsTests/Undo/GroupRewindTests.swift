@@ -138,8 +138,10 @@ struct GroupRewindTests {
         rewind(hide(before: 100))
         expectEqual(log.commit(120), .unknownMemberId)
         expectEqual(log.offsets(), [30])
-        // The refusal ends with the classic member's session.
+        // The refusal ends a second after the classic member's session.
         log.run { shard, _ in shard.expire(now: 10_000) }
+        expectEqual(log.commit(120), .unknownMemberId)
+        log.run { shard, _ in shard.expire(now: 11_000) }
         expectEqual(log.commit(120), ErrorCode.none)
     }
 
