@@ -146,21 +146,26 @@ final class SwarmBalancer: @unchecked Sendable {
         }
         loss.begin(on: victim)
         try await site.eventually {
-            let left = witness.image.storedTopics.flatMap(\.partitions).filter {
-                $0.replicas.contains(NodeID(victim.id))
+            let id = NodeID(victim.id)
+            let listing = witness.image.storedTopics.flatMap(\.partitions).filter {
+                $0.replicas.contains(id)
+            }
+            // A move lists its former target until it ends, but has no replica there to replace.
+            let left = listing.filter {
+                !$0.assignment.removing.contains(id) || $0.assignment.original.contains(id)
             }
             let healable = left.first { partition in
                 // Of two replicas, the other one is no majority.
                 let assignment = partition.assignment
                 let voters = assignment.isReassigning ? assignment.original : assignment.replicas
-                return voters.count > 2 && canReplace(NodeID(victim.id), in: partition)
+                return voters.count > 2 && canReplace(id, in: partition)
             }
             if let healable {
                 return "group \(healable.groupID) is not healed: \(healable.assignment)"
             }
-            let expected =
-                [left.isEmpty ? "node_replaced" : "cannot_heal"]
-                + (loss == .killed ? [] : ["disk_failed"])
+            var expected = loss == .killed ? [] : ["disk_failed"]
+            if listing.isEmpty { expected.append("node_replaced") }
+            if !left.isEmpty { expected.append("cannot_heal") }
             let health = await site.readHealth()
             let named = ((health?.warnings ?? []) + (health?.issues ?? [])).compactMap {
                 if case .condition(_, let kind, _, _) = $0 { kind } else { nil }
