@@ -54,7 +54,7 @@ CALLS = """
 # The stored source has more records of two topics that were failed over, which stops a promotion.
 ACCEPTED = {"link promote": ["records:failed-over-flushed", "records:failed-over-logged"]}
 # These figures are known only once a link has heard from its source.
-MAY_BE_NULL = re.compile(r"link .*\.(lag|time_left|last_sync|rate) int")
+MAY_BE_NULL = re.compile(r"link .*\.(lag|time_left|last_sync|last_contact|rate) int")
 OWN_METRICS = ("chronik_share_", "chronik_link_", "chronik_schema_")
 # These have samples only once the link has followed its source, and the queues are read.
 LATE_METRICS = {
