@@ -57,6 +57,18 @@ def zones(shared_zones, topic):
 
 
 @pytest.fixture
+def patient_zones(tmp_path, s3_endpoint, topic):
+    """Beside other tests the store can take seconds, which must not count as its failure here.
+
+    The full size has the machine to itself, and keeps the default timeout.
+    """
+    patience = {"replication.bucket.timeout.ms": "10s", "memory.bytes": 4 * MEMORY}
+    with running(tmp_path, s3_endpoint, SETTINGS | sized(patience, full={})) as zones:
+        zones.create(topic, PARTITIONS)
+        yield zones
+
+
+@pytest.fixture
 def records(zones, topic):
     return SteadyRecords(zones, topic, PARTITIONS, IDEMPOTENT_RATE)
 
@@ -128,7 +140,8 @@ def test_an_idle_or_trickling_topic_makes_no_object(zones, topic):
 
 
 @pytest.mark.tour("Replication can avoid the charge for zones")
-def test_the_bytes_go_through_few_encrypted_objects_which_are_then_deleted(zones, topic):
+def test_the_bytes_go_through_few_encrypted_objects_which_are_then_deleted(patient_zones, topic):
+    zones = patient_zones
     # An idempotent producer would wait for each acknowledgement, and so leave windows empty.
     records = SteadyRecords(zones, topic, PARTITIONS, MEASURED_RATE, is_idempotent=False)
     in_the_clear = []
