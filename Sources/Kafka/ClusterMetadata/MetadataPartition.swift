@@ -55,6 +55,9 @@ package struct ReplicaAssignment: Sendable, Equatable {
         removing.isEmpty ? replicas : replicas.filter { !removing.contains($0) }
     }
 
+    /// The nodes that lose a replica to the reassignment under way; a former target had none.
+    package var sources: [NodeID] { removing.filter(original.contains) }
+
     /// Whether a reassignment is in progress.
     package var isReassigning: Bool { !adding.isEmpty || !removing.isEmpty }
 

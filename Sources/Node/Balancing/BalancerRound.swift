@@ -51,7 +51,9 @@ struct BalancerRound: Sendable {
         }
         self.lost = lost.map(\.id)
         lostRacks = racks.map { rack in (rack, lost.filter { $0.rack == rack }.map(\.id)) }
-        let sources = Set(moves.advancing.filter { $0.reason == nil }.flatMap(\.sources))
+        let sources = Set(
+            moves.advancing.filter { $0.reason == nil }.flatMap(\.partition.assignment.sources)
+        )
         healed = lost.filter { $0.rack.map(racks.contains) != true }.filter {
             !$0.isDraining || !sources.contains($0.id)
         }.map(\.id)
@@ -82,7 +84,7 @@ struct BalancerRound: Sendable {
     private var throttledHeals: [RunningMoves.Move] {
         moves.stalled.filter { move in
             move.reason == nil && (move.stall == .paused || move.stall == .overdue)
-                && move.sources.contains(where: healed.contains)
+                && move.partition.assignment.sources.contains(where: healed.contains)
                 && !move.partition.assignment.target.contains(where: healed.contains)
         }
     }
@@ -92,7 +94,7 @@ struct BalancerRound: Sendable {
         let adopted = Set(throttledHeals.map(\.partition.groupID))
         let stalled = moves.stalled.filter { move in
             !adopted.contains(move.partition.groupID)
-                && move.sources.contains(where: healed.contains)
+                && move.partition.assignment.sources.contains(where: healed.contains)
                 && !move.partition.assignment.target.contains(where: healed.contains)
         }
         let kept = moves.stalledKept.count {

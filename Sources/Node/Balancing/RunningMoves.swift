@@ -32,11 +32,6 @@ struct RunningMoves: Sendable {
         /// `nil` if the move is not the balancer's.
         let reason: BalancerMove.Reason?
         let stall: Stall?
-
-        /// The nodes that lose a replica; a former target of the move had none.
-        var sources: [NodeID] {
-            partition.assignment.removing.filter(partition.assignment.original.contains)
-        }
     }
 
     /// When a move counts as stalled although no obstacle is known; a new target begins a new move.
@@ -134,7 +129,7 @@ struct RunningMoves: Sendable {
     func leavingBytes(in survey: ClusterSurvey) -> [NodeID: Int64] {
         advancing.reduce(into: [:]) { bytes, move in
             let size = survey.usage.sizes[move.partition.groupID] ?? 0
-            for node in move.sources { bytes[node, default: 0] += size }
+            for node in move.partition.assignment.sources { bytes[node, default: 0] += size }
         }
     }
 

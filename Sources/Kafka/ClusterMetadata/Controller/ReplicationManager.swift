@@ -68,8 +68,7 @@ package enum ReplicationManager {
                 return
             }
             setPinned(true, topic.id, in: &draft)
-            let assignment = topic.partitions[Int(asked.partition)].assignment
-            sources.formUnion(assignment.removing.filter(assignment.original.contains))
+            sources.formUnion(topic.partitions[Int(asked.partition)].assignment.sources)
         }
         guard draft.image.featureLevel >= .level6, !sources.isEmpty else { return result }
         let topics = draft.image.allTopics
