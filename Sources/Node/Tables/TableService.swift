@@ -138,7 +138,7 @@ package final class TableService: @unchecked Sendable {
         _ = node.cluster.loop.schedule(in: Self.tick) { [weak self] in self?.check() }
     }
 
-    /// The tables' memory comes out of the cache of batches, so that it is within `memory.bytes`.
+    /// The cache of flushed batches grows to its budget, so the tables' memory must come out of it.
     private func reserveCache(_ bytes: Int) {
         let shards = node.cluster.shards
         let share = bytes / shards.count

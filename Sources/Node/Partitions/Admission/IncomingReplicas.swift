@@ -62,7 +62,7 @@ package final class IncomingReplicas: Sendable {
     func waits(_ partition: Partition, because cause: String, canCancel: Bool) {
         let remedy =
             partition.groupID == MetadataPartition.groupID
-            ? "remove other files, since this node learns of no deletion until then"
+            ? "remove other programs' files, since this node learns of no deletion until then"
             : "delete data and run `chronik undo purge --topic TOPIC`"
         let message =
             "the replica of \(partition.id) does not fit: \(cause). It is copied once there is free"

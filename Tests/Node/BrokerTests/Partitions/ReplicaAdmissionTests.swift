@@ -58,7 +58,7 @@ struct ReplicaAdmissionTests {
                 shard.localNode.incoming.waits($0, because: "the disk is full", canCancel: false)
             }
         }
-        try awaitWarning("or remove other files, since this node learns of no", in: cluster)
+        try awaitWarning("or remove other programs' files, since this node learns", in: cluster)
     }
 
     @Test(arguments: [true, false])
