@@ -415,7 +415,9 @@ def test_deleted_queues_hold_their_jobs_until_space_is_low(cluster_factory, need
 
 
 def test_a_full_disk_ends_the_hold_of_a_group_whose_letters_fail(cluster_factory, needs_namespace):
-    site, queues, node = start_cramped(cluster_factory, 1, {})
+    # The filler's 8 MiB can take three times that: in the write-ahead log, in its rewrite at the
+    # log's limit, and in segments. Dropping the jobs must free more.
+    site, queues, node = start_cramped(cluster_factory, 1, {}, jobs=large_jobs(144))
     queues.configure("--topic", "dlq.jobs", {"errors.deadletterqueue.group.enable": "false"})
     leave_free(node, 15 * MIB)
     queues.wait_warning("the disk is almost full")
