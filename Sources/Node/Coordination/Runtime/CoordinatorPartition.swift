@@ -104,7 +104,7 @@ final class CoordinatorPartition<Driver: CoordinatorDriver>: ReplicatedState, @u
         if epoch != self.epoch { unload() }
         if replicatedLog.partition?.isRemoved == true { runtime?.onLoop { $0.remove(self) } }
         guard let epoch, writer == nil else { return }
-        CoverageMark.coordinatorLoaded.hit()
+        CoverageMark.coordinatorLoaded.hit(replicatedLog.partition?.groupID ?? 0)
         writer = CoordinatorWriter(log: replicatedLog, epoch: epoch, clock: clock, loop: loop)
         run { $0.lead(epoch: epoch, now: $1) }
         if let shard, shard.recordCount > 0 { runtime?.onLoop { $0.scheduleFirstCheck() } }

@@ -88,6 +88,7 @@ final class FaultInjector {
         }
         guard let node = world.nodes.first(where: \.isInTurn) else { return }
         if mark == .electionWon { world.electionWon(by: node, group: a, term: b) }
+        if mark == .coordinatorLoaded { world.coordinatorLoaded(by: node, group: a) }
         if mark == .electionWon, node.isMisplaced {
             world.report(.wrongResponse, "node \(node.id) has won an election on a wrong disk")
         }

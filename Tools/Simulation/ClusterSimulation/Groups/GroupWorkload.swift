@@ -90,13 +90,12 @@ final class GroupWorkload: @unchecked Sendable {
     ///
     /// A later coordinator starts a full session, and clocks run at most 10 % fast. The result is
     /// `nil` for a deposed coordinator, which may respond while its successor expires the member.
+    /// So it is for one that still loads, which like Kafka accepts any classic member's heartbeat.
     func leaseEnd(grantedBy node: Int32) -> Int64? {
         let index = OffsetsPartitioner.partition(of: name, count: world.shape.offsetsPartitions)
-        let image = world.nodes.first { $0.id == node }?.image
-        let offsets = image?.topic(InternalTopic.consumerOffsets.rawValue)
-        guard let partition = offsets?.partitions[Int(index)],
-            // A sole voter holds no election, so the world records no leader for it.
-            world.nodes.count == 1 || world.newestLeader(of: partition.groupID) == node
+        guard let node = world.nodes.first(where: { $0.id == node }),
+            let offsets = node.image.topic(InternalTopic.consumerOffsets.rawValue),
+            world.isCoordinator(node, of: offsets.partitions[Int(index)].groupID)
         else { return nil }
         return now + sessionTimeout * 8 / 10
     }

@@ -131,7 +131,7 @@ final class GroupWorkloadMember: @unchecked Sendable {
     // MARK: The coordinator
 
     enum Reply<Response> {
-        /// `leaseEnd` is `nil` if the node had been deposed as coordinator.
+        /// `leaseEnd` is `nil` if the node had been deposed as coordinator, or was still loading.
         case response(Response, leaseEnd: Int64?)
         case notSent
         case noResponse

@@ -488,6 +488,8 @@ final class ClusterWorld: @unchecked Sendable {
     /// The winner of each election, by group and term.
     private var winners: [[UInt64]: (node: Int32, incarnation: Int)] = [:]
     private var newestTerms: [UInt64: UInt64] = [:]
+    /// The newest term and the node's incarnation when it last loaded a coordinator, by group and node.
+    private var coordinatorLoads: [[UInt64]: (term: UInt64?, incarnation: Int)] = [:]
 
     /// A cluster that goes back to a backup uses its terms again.
     func forgetElections() { (winners, newestTerms) = ([:], [:]) }
@@ -497,6 +499,18 @@ final class ClusterWorld: @unchecked Sendable {
     /// The node that has won the highest term of a Raft group.
     func newestLeader(of group: UInt64) -> Int32? {
         newestTerms[group].flatMap { winners[[group, $0]]?.node }
+    }
+
+    func coordinatorLoaded(by node: SimulatedNode, group: UInt64) {
+        coordinatorLoads[[group, UInt64(node.id)]] = (newestTerms[group], node.incarnation)
+    }
+
+    /// Whether `node` has won the newest term of a coordinator's group, and has loaded it since.
+    func isCoordinator(_ node: SimulatedNode, of group: UInt64) -> Bool {
+        guard let load = coordinatorLoads[[group, UInt64(node.id)]] else { return false }
+        // A sole voter holds no election, so there is no leader on record for it.
+        return load == (newestTerms[group], node.incarnation)
+            && (nodes.count == 1 || newestLeader(of: group) == node.id)
     }
 
     func electionWon(by node: SimulatedNode, group: UInt64, term: UInt64) {
