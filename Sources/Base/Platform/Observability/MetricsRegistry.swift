@@ -179,28 +179,29 @@ public final class MetricsRegistry: Sendable {
     /// Returns all metrics as text, sorted by name and labels.
     public func prometheusText() -> String {
         let all = families.withLock { $0 }.sorted { $0.key < $1.key }
-        var out = ""
+        // Appending to a `String` takes more than twice as long.
+        var out: [UInt8] = []
         for (name, family) in all {
-            out += "# HELP \(name) \(Self.escaped(family.help, quotes: false))\n"
-            out += "# TYPE \(name) \(family.kind?.rawValue ?? "untyped")\n"
+            out += "# HELP \(name) \(Self.escaped(family.help, quotes: false))\n".utf8
+            out += "# TYPE \(name) \(family.kind?.rawValue ?? "untyped")\n".utf8
             for (labels, metric) in family.members.sorted(by: { $0.key < $1.key }) {
                 Self.write(name, labels, metric, &out)
             }
         }
-        return out
+        return String(decoding: out, as: UTF8.self)
     }
 
     private static func write(
         _ name: String,
         _ labels: String,
         _ metric: Metric,
-        _ out: inout String
+        _ out: inout [UInt8]
     ) {
         let braces = labels.isEmpty ? "" : "{\(labels)}"
         switch metric {
-        case .counter(let counter): out += "\(name)\(braces) \(counter.current)\n"
-        case .gauge(let gauge): out += "\(name)\(braces) \(gauge.current)\n"
-        case .sampled(let read): out += "\(name)\(braces) \(number(read()))\n"
+        case .counter(let counter): out += "\(name)\(braces) \(counter.current)\n".utf8
+        case .gauge(let gauge): out += "\(name)\(braces) \(gauge.current)\n".utf8
+        case .sampled(let read): out += "\(name)\(braces) \(number(read()))\n".utf8
         case .collected(let names, let read): write(name, names, read(), &out)
         case .histogram(let histogram): write(name, labels, histogram, &out)
         case .latency(let latency): write(name, labels, latency.histogram, &out)
@@ -212,19 +213,20 @@ public final class MetricsRegistry: Sendable {
         _ name: String,
         _ labels: [String],
         _ samples: [Sample],
-        _ out: inout String
+        _ out: inout [UInt8]
     ) {
         let openings = labels.enumerated().map { ($0 == 0 ? "{" : "\",") + $1 + "=\"" }
+        let closing = labels.isEmpty ? " " : "\"} "
         for sample in samples {
             precondition(sample.labels.count == labels.count, "\(name) with \(sample.labels)")
-            out += name
+            out += name.utf8
             for (opening, value) in zip(openings, sample.labels) {
-                out += opening
-                out += escaped(value, quotes: true)
+                out += opening.utf8
+                out += escaped(value, quotes: true).utf8
             }
-            out += labels.isEmpty ? " " : "\"} "
-            out += number(sample.value)
-            out += "\n"
+            out += closing.utf8
+            out += number(sample.value).utf8
+            out += "\n".utf8
         }
     }
 
@@ -232,16 +234,17 @@ public final class MetricsRegistry: Sendable {
         _ name: String,
         _ labels: String,
         _ histogram: Histogram,
-        _ out: inout String
+        _ out: inout [UInt8]
     ) {
         let now = histogram.snapshot
         let braces = labels.isEmpty ? "" : "{\(labels)}"
         let prefix = labels.isEmpty ? "" : labels + ","
         for row in now.buckets {
-            out += "\(name)_bucket{\(prefix)le=\"\(number(row.bound))\"} \(row.count)\n"
+            out += "\(name)_bucket{\(prefix)le=\"\(number(row.bound))\"} \(row.count)\n".utf8
         }
-        out += "\(name)_bucket{\(prefix)le=\"+Inf\"} \(now.total)\n"
-        out += "\(name)_sum\(braces) \(number(now.sum))\n\(name)_count\(braces) \(now.total)\n"
+        out += "\(name)_bucket{\(prefix)le=\"+Inf\"} \(now.total)\n".utf8
+        out += "\(name)_sum\(braces) \(number(now.sum))\n".utf8
+        out += "\(name)_count\(braces) \(now.total)\n".utf8
     }
 
     private static func text(of labels: KeyValuePairs<String, String>) -> String {

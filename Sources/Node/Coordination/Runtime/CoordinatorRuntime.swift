@@ -54,7 +54,7 @@ package actor CoordinatorRuntime<Driver: CoordinatorDriver>: LoopActor {
     }
 
     private var led: [CoordinatorPartition<Driver>] {
-        partitions.values.filter { $0.epoch != nil }.sorted { $0.index < $1.index }
+        partitions.keys.sorted().compactMap { partitions[$0] }.filter { $0.epoch != nil }
     }
 
     var currentLeaders: [CoordinatorLeader<Driver>] {
