@@ -84,18 +84,21 @@ struct BalancerRound: Sendable {
     private var throttledHeals: [RunningMoves.Move] {
         moves.stalled.filter { move in
             move.reason == nil && (move.stall == .paused || move.stall == .overdue)
-                && move.partition.assignment.sources.contains(where: healed.contains)
-                && !move.partition.assignment.target.contains(where: healed.contains)
+                && replacesLostReplica(move)
         }
+    }
+
+    private func replacesLostReplica(_ move: RunningMoves.Move) -> Bool {
+        let assignment = move.partition.assignment
+        return assignment.sources.contains(where: healed.contains)
+            && !assignment.target.contains(where: healed.contains)
     }
 
     /// Why the lost nodes in ``healed`` keep replicas; `nil` if all are being replaced.
     var healingObstacle: String? {
         let adopted = Set(throttledHeals.map(\.partition.groupID))
         let stalled = moves.stalled.filter { move in
-            !adopted.contains(move.partition.groupID)
-                && move.partition.assignment.sources.contains(where: healed.contains)
-                && !move.partition.assignment.target.contains(where: healed.contains)
+            !adopted.contains(move.partition.groupID) && replacesLostReplica(move)
         }
         let kept = moves.stalledKept.count {
             $0.assignment.removing.contains(where: healed.contains)

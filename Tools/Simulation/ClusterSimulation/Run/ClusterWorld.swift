@@ -501,6 +501,11 @@ final class ClusterWorld: @unchecked Sendable {
         newestTerms[group].flatMap { winners[[group, $0]]?.node }
     }
 
+    /// A sole voter holds no election, so there is no leader on record for it.
+    func isNewestLeader(_ node: SimulatedNode, of group: UInt64) -> Bool {
+        nodes.count == 1 || newestLeader(of: group) == node.id
+    }
+
     func coordinatorLoaded(by node: SimulatedNode, group: UInt64) {
         coordinatorLoads[[group, UInt64(node.id)]] = (newestTerms[group], node.incarnation)
     }
@@ -508,9 +513,7 @@ final class ClusterWorld: @unchecked Sendable {
     /// Whether `node` has won the newest term of a coordinator's group, and has loaded it since.
     func isCoordinator(_ node: SimulatedNode, of group: UInt64) -> Bool {
         guard let load = coordinatorLoads[[group, UInt64(node.id)]] else { return false }
-        // A sole voter holds no election, so there is no leader on record for it.
-        return load == (newestTerms[group], node.incarnation)
-            && (nodes.count == 1 || newestLeader(of: group) == node.id)
+        return load == (newestTerms[group], node.incarnation) && isNewestLeader(node, of: group)
     }
 
     func electionWon(by node: SimulatedNode, group: UInt64, term: UInt64) {

@@ -279,9 +279,9 @@ final class SimulatedShareSession: @unchecked Sendable {
             else {
                 continue
             }
-            // A sole voter holds no election, so the world records no leader for it.
+            // A sole voter holds no election, so each of its starts counts as a term.
             let isAlone = world.nodes.count == 1
-            guard isAlone || world.newestLeader(of: id) == node.id,
+            guard world.isNewestLeader(node, of: id),
                 let term = isAlone ? UInt64(node.incarnation) : world.newestTerm(of: id)
             else { continue }
             terms[partition] = term << 32 | world.shareLockDrops[id, default: 0]
