@@ -58,7 +58,8 @@ struct ReplicaAdmissionTests {
                 shard.localNode.incoming.waits($0, because: "the disk is full", canCancel: false)
             }
         }
-        try awaitWarning("or remove other programs' files, since this node learns", in: cluster)
+        let remedy = "or remove other programs' files, since this node learns of no"
+        try awaitWarning(remedy, in: cluster)
     }
 
     @Test(arguments: [true, false])
