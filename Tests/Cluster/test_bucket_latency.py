@@ -30,6 +30,7 @@ WINDOW_MS = 250
 ROUNDS = setting("CHRONIK_CLUSTER_ROUNDS", 3)
 # Records of 1 KiB a second: 8 MiB/s for each node, and for the one producer of a client's run.
 CLUSTER_RATE, CLIENT_RATE = 24 * KIB, 8 * KIB
+NEVER_WAITING = ["--in-flight", "256", "--batch-bytes", "1MiB"]
 
 
 @pytest.fixture(scope="module")
@@ -90,10 +91,9 @@ def through_the_bucket(zones):
 
 def measure(zones, topic):
     """A load that never waits for its client, beside a light one on a direct topic."""
-    options = ["--in-flight", "256", "--batch-bytes", "1MiB"]
-    figures_of(start_bench(zones, "produce", topic, CLUSTER_RATE, *options, seconds=1))
+    figures_of(start_bench(zones, "produce", topic, CLUSTER_RATE, *NEVER_WAITING, seconds=1))
     before = zones.total("process_cpu_seconds_total")
-    load = start_bench(zones, "produce", topic, CLUSTER_RATE, *options)
+    load = start_bench(zones, "produce", topic, CLUSTER_RATE, *NEVER_WAITING)
     other = start_bench(zones, "produce", "other", 100)
     figures, others = figures_of(load), figures_of(other)
     figures |= {f"other topic's {name}": others[name] for name in ("p50", "p99")}
@@ -126,6 +126,19 @@ def test_the_bucket_adds_a_window_a_put_and_a_get_and_little_work(zones):
     # It never waits for the store, but shares the processors with it.
     assert bucket["other topic's p99"] < direct["other topic's p99"] + 30
     assert bucket["processor ms per MiB"] < 1.5 * direct["processor ms per MiB"]
+
+
+def test_at_the_full_rate_few_bytes_pass_between_the_nodes_and_few_puts_are_made(zones):
+    with through_the_bucket(zones):
+        began, puts_before, before = time.monotonic(), zones.puts(), zones.bytes_between_nodes()
+        figures_of(start_bench(zones, "produce", "bucket", CLUSTER_RATE, *NEVER_WAITING))
+        seconds, puts, after = time.monotonic() - began, zones.puts(), zones.bytes_between_nodes()
+    assert before and before.keys() <= after.keys(), "a connection has ended"
+    share = (sum(after.values()) - sum(before.values())) / (CLUSTER_RATE * KIB * RUN_SECONDS)
+    rates = [(now - then) / seconds for now, then in zip(puts, puts_before, strict=True)]
+    say(f"{share:.4f} of the bytes between nodes, at most {max(rates):.2f} PUTs a second and node")
+    assert share <= 1 / 20
+    assert all(0 < rate <= 5 for rate in rates)
 
 
 def run_librdkafka(zones, topic, config):

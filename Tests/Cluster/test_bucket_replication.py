@@ -21,8 +21,9 @@ from zones import BYTES, OBJECTS, SteadyRecords, Zones, running
 pytestmark = [pytest.mark.object_storage, pytest.mark.xdist_group("bucket-replication")]
 
 PARTITIONS = sized(6, full=100)
-# Bytes a second, for all three nodes. The second is enough to outweigh their heartbeats.
-RATE, MEASURED_RATE = sized((384 * KIB, 3 * MIB), full=(24 * MIB, 24 * MIB))
+# Bytes a second, for all three nodes. The second is enough to outweigh their heartbeats. Twice the
+# full rate saturates two slow cores, and then the store times out; test_bucket_latency.py has it.
+RATE, MEASURED_RATE = sized((384 * KIB, 3 * MIB), full=(12 * MIB, 12 * MIB))
 # Beyond what it can have in flight, an idempotent librdkafka producer spins and starves the nodes.
 IDEMPOTENT_RATE = sized(RATE, full=6 * MIB)
 # Bytes a second: 32 and 100 Mbit/s.
