@@ -19,7 +19,7 @@ from cluster import say
 from load import setting
 from ports import free_port
 from tiering import KIB, MIB, SECONDS
-from zones import BYTES, SteadyRecords, running
+from zones import BYTES, SteadyRecords, check_traffic, running
 
 pytestmark = pytest.mark.timing
 
@@ -130,15 +130,10 @@ def test_the_bucket_adds_a_window_a_put_and_a_get_and_little_work(zones):
 
 def test_at_the_full_rate_few_bytes_pass_between_the_nodes_and_few_puts_are_made(zones):
     with through_the_bucket(zones):
-        began, puts_before, before = time.monotonic(), zones.puts(), zones.bytes_between_nodes()
+        before = zones.traffic()
         figures_of(start_bench(zones, "produce", "bucket", CLUSTER_RATE, *NEVER_WAITING))
-        seconds, puts, after = time.monotonic() - began, zones.puts(), zones.bytes_between_nodes()
-    assert before and before.keys() <= after.keys(), "a connection has ended"
-    share = (sum(after.values()) - sum(before.values())) / (CLUSTER_RATE * KIB * RUN_SECONDS)
-    rates = [(now - then) / seconds for now, then in zip(puts, puts_before, strict=True)]
-    say(f"{share:.4f} of the bytes between nodes, at most {max(rates):.2f} PUTs a second and node")
-    assert share <= 1 / 20
-    assert all(0 < rate <= 5 for rate in rates)
+        after = zones.traffic()
+    check_traffic(before, after, CLUSTER_RATE * KIB * RUN_SECONDS)
 
 
 def run_librdkafka(zones, topic, config):

@@ -16,7 +16,7 @@ from cluster import eventually, say
 from s3_servers import Bucket
 from sizes import sized
 from tiering import KIB, MIB, SECONDS
-from zones import BYTES, OBJECTS, SteadyRecords, Zones, running
+from zones import BYTES, OBJECTS, SteadyRecords, Zones, check_traffic, running
 
 pytestmark = [pytest.mark.object_storage, pytest.mark.xdist_group("bucket-replication")]
 
@@ -151,26 +151,14 @@ def test_the_bytes_go_through_few_encrypted_objects_which_are_then_deleted(patie
         in_the_clear.append(records.MARK in request.body)
         return forward(request)
 
-    def counts():
-        return time.monotonic(), zones.puts(), zones.bytes_between_nodes(), sum(records.ends)
-
     with zones.each_proxy(lambda proxy: proxy.inject(inspect, "put")), undisturbed(zones), records:
         zones.wait_for_bucket()
         records.go_on(STATE_SECONDS)
-        began, puts_before, sockets_before, records_before = counts()
+        before, bytes_before = zones.traffic(), records.acknowledged_bytes
         records.go_on(sized(2, full=60))
-        ended, puts, sockets, acknowledged = counts()
+        after, bytes_after = zones.traffic(), records.acknowledged_bytes
 
-    assert sockets_before and sockets_before.keys() <= sockets.keys(), "a connection has ended"
-    between_nodes = sum(sockets.values()) - sum(sockets_before.values())
-    produced = (acknowledged - records_before) * records.RECORD_BYTES
-    rates = [(now - then) / (ended - began) for now, then in zip(puts, puts_before, strict=True)]
-    say(
-        f"{produced / (ended - began) / MIB:.1f} MiB/s produced, {between_nodes / produced:.4f} of "
-        f"it between nodes, PUTs a second: {', '.join(f'{rate:.2f}' for rate in rates)}"
-    )
-    assert between_nodes <= produced / 20
-    assert all(0 < rate <= 5 for rate in rates)
+    check_traffic(before, after, bytes_after - bytes_before)
     assert in_the_clear and not any(in_the_clear)
     assert warns(zones.node(1)) == []
     wait_for_empty_bucket(zones)

@@ -14,9 +14,9 @@ from confluent_kafka.admin import AdminClient, NewTopic
 
 import network
 import s3_servers
-from cluster import Cluster, eventually
+from cluster import Cluster, eventually, say
 from s3_proxy import FaultProxy
-from tiering import SECONDS, NumberedRecords, as_options, take_point
+from tiering import MIB, SECONDS, NumberedRecords, as_options, take_point
 
 OBJECTS = "replication/"
 BYTES = "chronik_bucket_replication_bytes_total"
@@ -142,6 +142,24 @@ class Zones(Cluster):
             ends = tuple(line.split()[2:4])
             found[ends] = counts.get("bytes_received", 0) + HEADER_BYTES * counts["segs_in"]
         return found
+
+    def traffic(self):
+        """A reading for `check_traffic`."""
+        return time.monotonic(), self.puts(), self.bytes_between_nodes()
+
+
+def check_traffic(before, after, produced):
+    """Between two readings, few of the `produced` bytes passed between nodes, with few PUTs."""
+    (began, puts_before, sockets_before), (ended, puts, sockets) = before, after
+    assert sockets_before and sockets_before.keys() <= sockets.keys(), "a connection has ended"
+    between_nodes = sum(sockets.values()) - sum(sockets_before.values())
+    rates = [(now - then) / (ended - began) for now, then in zip(puts, puts_before, strict=True)]
+    say(
+        f"{produced / (ended - began) / MIB:.1f} MiB/s produced, {between_nodes / produced:.4f} of "
+        f"it between nodes, PUTs a second: {', '.join(f'{rate:.2f}' for rate in rates)}"
+    )
+    assert between_nodes <= produced / 20
+    assert all(0 < rate <= 5 for rate in rates)
 
 
 @contextlib.contextmanager
