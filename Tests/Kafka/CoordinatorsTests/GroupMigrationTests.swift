@@ -16,7 +16,7 @@ extension Coordinator {
         owning owned: NamedPartitions = [:],
         assignment: ByteSlice = Embedded.assignment(all)
     ) throws -> String {
-        let id = try joined(joinClassic(owning: owned, instance: instance, assignor: assignor))
+        let id = try joined(joinClassic(owning: owned, instance: instance, assignors: [assignor]))
             .memberId
         syncClassic(id, generation: 1, assigning: [id: assignment])
         expectEqual(state(), "Stable")
@@ -130,6 +130,41 @@ struct GroupMigrationTests {
         expectEqual(joined.generationId, generation + 1)
     }
 
+    @Test func `a downgrade fences no member that is still in an earlier epoch`() throws {
+        let early = try coordinator.formClassicGroup()
+        try coordinator.ask(.join("a"))
+        let late = try coordinator.joined(coordinator.joinClassic())
+        expectEqual(late.generationId, 3)
+        try coordinator.ask(Heartbeat(member: "a", epoch: -1))
+        expectEqual(coordinator.heartbeat(early, generation: 1), .rebalanceInProgress)
+        try expectEqual(coordinator.commitCode([0], member: early, epoch: 1), ErrorCode.none)
+        try expectEqual(coordinator.rejoin(early).generation, 4)
+        expectEqual(coordinator.heartbeat(late.memberId, generation: 3), .rebalanceInProgress)
+        try expectEqual(coordinator.joined(coordinator.joinClassic(late.memberId)).generationId, 4)
+        expectEqual(coordinator.groupType, .classic)
+        for id in [early, late.memberId] {
+            expectEqual(coordinator.heartbeat(id, generation: 4), .rebalanceInProgress)
+        }
+    }
+
+    @Test func `a member whose join precedes a downgrade to another assignor joins again`() throws {
+        let id = try coordinator.formClassicGroup()
+        try coordinator.ask(.join("a", instance: "i"))
+        _ = try coordinator.rejoin(id)
+        try coordinator.ask(Heartbeat(member: "a", epoch: -2, instance: "i"))
+        let joined = try coordinator.joined(
+            coordinator.joinClassic(instance: "i", assignors: ["roundrobin", "range"])
+        )
+        expectEqual(coordinator.groupType, .classic)
+        expectEqual(joined.protocolName, "roundrobin")
+        let sync = coordinator.syncClassic(
+            joined.memberId,
+            generation: joined.generationId,
+            assignor: joined.protocolName
+        )
+        try expectEqual(coordinator.synced(sync).code, .rebalanceInProgress)
+    }
+
     @Test func `a static member restarts into the other protocol and back`() throws {
         _ = try coordinator.formClassicGroup(instance: "i")
         let upgraded = try coordinator.ask(.join("a", instance: "i"))
@@ -202,7 +237,7 @@ struct GroupMigrationTests {
         let asked = try coordinator.joined(coordinator.joinClassic(version: 9))
         expectEqual(asked.code, .memberIdRequired)
         try expectEqual(coordinator.rejoin(asked.memberId).assignment, [:])
-        let other = coordinator.joinClassic(assignor: "roundrobin")
+        let other = coordinator.joinClassic(assignors: ["roundrobin"])
         try expectEqual(coordinator.joined(other).code, .inconsistentGroupProtocol)
         expectEqual(coordinator.leave(asked.memberId), ErrorCode.none)
         expectEqual(coordinator.leave("x", instance: "i"), .fencedInstanceId)

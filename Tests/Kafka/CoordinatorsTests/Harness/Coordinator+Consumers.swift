@@ -269,14 +269,17 @@ extension Coordinator {
         topics: [String] = ["t"],
         owning owned: NamedPartitions = [:],
         instance: String? = nil,
-        assignor: String = "range",
+        assignors: [String] = ["range"],
         version: Int16 = 3
     ) -> ReplyToken {
-        var entry = JoinGroupRequest.JoinGroupRequestProtocol()
-        (entry.name, entry.metadata) = (assignor, Embedded.subscription(topics, owning: owned))
+        let protocols = assignors.map { assignor in
+            var entry = JoinGroupRequest.JoinGroupRequestProtocol()
+            (entry.name, entry.metadata) = (assignor, Embedded.subscription(topics, owning: owned))
+            return entry
+        }
         var request = JoinGroupRequest()
         (request.groupId, request.memberId, request.groupInstanceId) = ("g", id, instance)
-        (request.protocolType, request.protocols) = ("consumer", [entry])
+        (request.protocolType, request.protocols) = ("consumer", protocols)
         (request.sessionTimeoutMs, request.rebalanceTimeoutMs) = (45_000, 60_000)
         let client = GroupClient(clientID: "c", host: "/host", version: version)
         return perform { $0.join(request, client, token: $1, now: now) }
@@ -286,9 +289,11 @@ extension Coordinator {
     func syncClassic(
         _ id: String,
         generation: Int32,
+        assignor: String? = nil,
         assigning assignments: [String: ByteSlice] = [:]
     ) -> ReplyToken {
         var request = SyncGroupRequest()
+        request.protocolName = assignor
         (request.groupId, request.memberId, request.generationId) = ("g", id, generation)
         request.assignments = assignments.map { member, assignment in
             var entry = SyncGroupRequest.SyncGroupRequestAssignment()

@@ -35,7 +35,11 @@ struct ClassicMembership {
         if let type = request.protocolType, type != group.protocolType {
             return .inconsistentGroupProtocol
         }
-        if let name = request.protocolName, let chosen = group.protocolName, name != chosen {
+        // A member that joined just before a downgrade names its own first protocol. The
+        // rebalance that follows chooses one for all.
+        if let name = request.protocolName, let chosen = group.protocolName, name != chosen,
+            group.state != .preparingRebalance
+        {
             return .inconsistentGroupProtocol
         }
         group.update(id) { $0.sessionDeadline = now + $0.sessionTimeout }

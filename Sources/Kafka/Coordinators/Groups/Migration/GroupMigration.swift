@@ -160,15 +160,20 @@ struct GroupMigration {
 
     /// The record names no leader, which makes whoever loads it start a rebalance.
     private func classicRecord(of group: ConsumerGroup) -> GroupMetadataValue? {
-        guard let name = group.commonClassicProtocols.first else { return nil }
+        // A classic group has one generation and fences the members of any other, so the downgrade
+        // waits until all have reached the same epoch.
+        let epochs = Set(group.members.all.keys.map { group.assignment(of: $0).epoch })
+        guard epochs.count == 1, let epoch = epochs.first,
+            let name = group.commonClassicProtocols.first
+        else { return nil }
         let image = context.image()
         var value = GroupMetadataValue()
         value.protocolType = ConsumerProtocol.type
         value.protocol = name
         value.leader = nil
         value.currentStateTimestamp = context.clusterTime().rawValue
-        // Members in this epoch can still commit before they join again.
-        value.generation = (group.assignments.all.values.map(\.epoch).max() ?? group.epoch).rawValue
+        // The members can still commit before they join again.
+        value.generation = epoch.rawValue
         value.members = group.members.all.sorted { $0.key < $1.key }.map { id, subscription in
             var entry = GroupMetadataValue.MemberMetadata()
             entry.memberId = id
