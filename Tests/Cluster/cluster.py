@@ -74,6 +74,7 @@ class Node:
         self.process = None
         self.is_paused = False
         self.incarnation = 0
+        self.started_at = None
         self.server = SERVER
         self.loops = event_loops.environment(str(self))
         self.extra = []
@@ -119,6 +120,7 @@ class Node:
         resume_loads()
         self.extra = list(extra)
         self.incarnation += 1
+        self.started_at = time.monotonic()
         self.log_from = self.log_file.stat().st_size if self.log_file.exists() else 0
         with open(self.log_file, "ab") as log:
             self.process = subprocess.Popen(

@@ -404,6 +404,19 @@ def test_the_verdict_on_two_hours_of_memory(shape, grows):
     assert growth.trend("memory", samples).grows == grows
 
 
+@pytest.mark.parametrize("bytes_per_second, grows", [
+    pytest.param(0, False, id="only its caches fill"),
+    pytest.param(2_000, True, id="each start needs more, 7 MiB in an hour"),
+])
+def test_the_memory_of_a_node_with_restarts_is_compared_at_equal_ages(bytes_per_second, grows):
+    # Its processes happen to live longer late in the run.
+    lifetimes = [120] * 40 + [400] * 6
+    ages = [age for lifetime in lifetimes for age in range(0, lifetime, 10)]
+    samples = [60 * MIB + age * MIB // 8 + bytes_per_second * 10 * number
+               for number, age in enumerate(ages) if growth.is_comparable("memory", age)]
+    assert growth.trend("memory", samples).grows == grows
+
+
 @pytest.mark.parametrize("open_paths, count", [
     pytest.param(["/t/0.log", "/t/0.index"], 0, id="cached files"),
     pytest.param(["/t/0.log"] * 3, 2, id="a file that is opened again and again"),

@@ -5,9 +5,12 @@ import contextlib
 from soak.checks import require
 
 
-class Faults:
+def restarted_nodes(cluster):
     """The last node is never restarted, since a restart would hide what it leaks."""
+    return cluster.nodes[:-1]
 
+
+class Faults:
     def __init__(self, cluster, source, relays, random):
         self.cluster, self.network, self.relays = cluster, cluster.network, relays
         self.source, self.random = source, random
@@ -22,14 +25,14 @@ class Faults:
 
     @contextlib.contextmanager
     def kill(self):
-        node = self.random.choice(self.cluster.nodes[:-1])
+        node = self.random.choice(restarted_nodes(self.cluster))
         node.kill()
         yield node
         node.start(*node.extra)
 
     @contextlib.contextmanager
     def kill_majority(self):
-        nodes = self.cluster.nodes[:-1]
+        nodes = restarted_nodes(self.cluster)
         for node in nodes:
             node.kill()
         yield nodes
@@ -44,7 +47,7 @@ class Faults:
 
     @contextlib.contextmanager
     def restart(self):
-        node = self.random.choice(self.cluster.nodes[:-1])
+        node = self.random.choice(restarted_nodes(self.cluster))
         require(node.terminate(120) == 0, f"{node} does not stop cleanly")
         yield node
         node.start(*node.extra)

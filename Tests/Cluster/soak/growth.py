@@ -20,6 +20,8 @@ NOISE = {
 # Threads that start at their first use, which may come at any time: the most that a node with four
 # loops has of each. See docs/internals/threads.md.
 LATE_THREADS = collections.Counter({"wal-commits": 3, "standby": 4, "tables": 2})
+# The ages of a process, in seconds, at which the memory of a node with restarts is compared.
+COMPARED_AGES = range(30, 90)
 
 
 class Trend(NamedTuple):
@@ -35,6 +37,11 @@ def uncached_descriptors(open_paths, partition_files):
 def counted_threads(names):
     kinds = collections.Counter(name.rstrip("-0123456789") for name in names)
     return (kinds - LATE_THREADS).total()
+
+
+def is_comparable(kind, process_age):
+    """Caches fill for minutes after a start, so an older process has more memory without a leak."""
+    return kind != "memory" or int(process_age) in COMPARED_AGES
 
 
 def window_medians(samples):

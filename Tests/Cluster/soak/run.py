@@ -12,7 +12,7 @@ from load import setting
 from soak import growth, schemas
 from soak.balancer import Moved
 from soak.checks import require
-from soak.faults import Faults
+from soak.faults import Faults, restarted_nodes
 from soak.iceberg import Ledger
 from soak.jobs import Queue
 from soak.loads import MIB, SECONDS, Churn, Stream, Table, Transactions
@@ -197,8 +197,11 @@ class Soak:
         self.samples["bucket", "disk"].append(bytes_beside_tables(self.bucket))
         groups = 0
         for node in self.cluster.up:
+            process_age = time.monotonic() - node.started_at
+            has_restarts = node in restarted_nodes(self.cluster)
             for kind, value in resources(node).items():
-                self.samples[str(node), kind].append(value)
+                if not has_restarts or growth.is_comparable(kind, process_age):
+                    self.samples[str(node), kind].append(value)
             # As a monitoring system would; a node that is starting refuses.
             with contextlib.suppress(OSError):
                 groups += node.ask("/metrics")[1].count("\nkafka_consumergroup_members{")
