@@ -1,9 +1,11 @@
 """The soak, for CHRONIK_SOAK_HOURS or a few seconds, and its checks against planted violations."""
 
+import collections
 import datetime
 import os
 import random
 import struct
+import types
 
 import pytest
 
@@ -21,7 +23,7 @@ from soak.iceberg import DataFile, FolderCheck, Mark, RowCheck, summarize
 from soak.jobs import QueueCheck
 from soak.loads import Load, Stream
 from soak.mirror import compare_batches
-from soak.run import Soak, bytes_beside_tables
+from soak.run import VERDICT_SECONDS, Soak, bytes_beside_tables
 from soak.schemas import RegistryCheck
 from soak.web import WebCheck, ask
 from tiering import as_options, file_bytes
@@ -415,6 +417,15 @@ def test_the_memory_of_a_node_with_restarts_is_compared_at_equal_ages(bytes_per_
     samples = [60 * MIB + age * MIB // 8 + bytes_per_second * 10 * number
                for number, age in enumerate(ages) if growth.is_comparable("memory", age)]
     assert growth.trend("memory", samples).grows == grows
+
+
+@pytest.mark.parametrize("count", [0, 3, growth.FEWEST_SAMPLES - 1])
+def test_too_few_samples_fail_the_run(count):
+    soak = types.SimpleNamespace(
+        seconds=VERDICT_SECONDS, say=say, fault_counts=collections.Counter(), totals={},
+        samples={("node 1", "memory"): [MIB] * count, ("node 3", "memory"): [MIB] * 720})
+    (finding,) = Soak.verdict(soak)
+    assert finding.startswith("memory of node 1 has too few samples")
 
 
 @pytest.mark.parametrize("open_paths, count", [

@@ -8,6 +8,8 @@ MIB = 1 << 20
 WINDOWS = 4
 # Caches fill, and logs reach their retention, in this share of a run.
 WARM_UP = 1 / 3
+# Five for each window, after the warm-up.
+FEWEST_SAMPLES = 30
 # A rise within the larger of an amount and a share of the first window is noise.
 NOISE = {
     "memory": (4 * MIB, 0.05),

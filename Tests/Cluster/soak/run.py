@@ -200,8 +200,10 @@ class Soak:
             process_age = time.monotonic() - node.started_at
             has_restarts = node in restarted_nodes(self.cluster)
             for kind, value in resources(node).items():
+                # The list exists even if it stays empty, so that the verdict reports that.
+                samples = self.samples[str(node), kind]
                 if not has_restarts or growth.is_comparable(kind, process_age):
-                    self.samples[str(node), kind].append(value)
+                    samples.append(value)
             # As a monitoring system would; a node that is starting refuses.
             with contextlib.suppress(OSError):
                 groups += node.ask("/metrics")[1].count("\nkafka_consumergroup_members{")
@@ -241,6 +243,10 @@ class Soak:
         found = [f"{name} slows down" for name, totals in self.totals.items()
                  if growth.slows_down(totals)]
         for (subject, kind), samples in self.samples.items():
+            if len(samples) < growth.FEWEST_SAMPLES:
+                found.append(f"{kind} of {subject} has too few samples for a verdict; "
+                             "lower CHRONIK_SOAK_CALM_SECONDS, so that nodes restart more often")
+                continue
             trend = growth.trend(kind, samples)
             unit, name = (MIB, " MiB") if kind in ("memory", "disk") else (1, "")
             medians = " ".join(f"{median / unit:8.1f}" for median in trend.medians)
