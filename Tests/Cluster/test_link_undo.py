@@ -1,6 +1,8 @@
 """What a standby keeps when its source loses records: by a restore, or by an operator's mistake."""
 
+import random
 import subprocess
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from confluent_kafka import Producer, TopicPartition
@@ -205,6 +207,27 @@ def test_records_that_a_standby_cannot_get_back_are_a_named_loss(cluster_factory
     has(primary, [], "later")
     for topic in topics[:2]:
         assert values(primary.read(topic)) == [*SENT, b"d"]
+
+
+def test_a_promotion_waits_for_a_deletion_that_a_throttled_link_has_not_seen(cluster_factory):
+    primary, standby = (Site(cluster_factory, count=1).start() for _ in range(2))
+    primary.chronik.run("topic", "create", "orders", "-p", 1)
+    # One response has all records, and the rate then holds back the next fetch for minutes.
+    sent = [b"deleted", random.Random(1).randbytes(2_000)]
+    primary.write("orders", sent)
+    standby.chronik.run("link", "create", "standby", "--from", primary.bootstrap, "--throttle", 10)
+    eventually(lambda: standby.topic_state("standby", "orders"), "the topic is mirrored")
+    has(standby, sent)
+    primary.chronik.run("topic", "truncate", "orders", "--before-offset", 1, "--yes")
+    reason = "orders-0 starts at 0 here, and at 1 on the source"
+    with ThreadPoolExecutor() as pool:
+        promoted = pool.submit(standby.chronik.run, "link", "promote", "standby", "--yes")
+        eventually(lambda: promoted.done() or reason in str(standby.status("standby")),
+                   "the status says what the promotion waits for")
+        assert not promoted.done(), values(standby.read("orders"))[0]
+        standby.chronik.run("link", "alter", "standby", "--throttle", "none")
+        promoted.result(SECONDS)
+    assert values(standby.read("orders")) == sent[1:]
 
 
 def test_a_promotion_names_a_compaction_that_has_ended(cluster_factory):

@@ -46,6 +46,8 @@ struct Drain: Sendable {
         if !behind.isEmpty { CoverageMark.drainAwaited.hit() }
         let waits = rules.openTransactions(at: before) + behind
         guard waits.isEmpty else { return waits.map(\.sentence) }
+        let deletions = try await unseenDeletions(in: rules, by: reports)
+        guard deletions.isEmpty else { return deletions.map(\.sentence) }
 
         let lastBatches = Task(executorPreference: context.loop) {
             await context.mirrors.ask(.compare, of: link, topics: rules.topics).partitions
@@ -66,6 +68,26 @@ struct Drain: Sendable {
             guard waits.isEmpty else { return waits }
             return try await finish(scope, rules, since: before, skipsQuietTime: skipsQuietTime)
         }
+    }
+
+    /// A mirror that waits for the link's rate may have all records, and not know of a deletion.
+    ///
+    /// Those that have fetched since the promotion began are left out, because some sources never
+    /// send their log start in a fetch.
+    private func unseenDeletions(
+        in rules: RecordDifferences,
+        by reports: [TopicPartition: MirrorReport]
+    ) async throws(ClientError) -> [Difference] {
+        let outdated = rules.partitions.filter {
+            (reports[$0]?.lastContact ?? 0) < promotion.startedAt
+        }
+        guard !outdated.isEmpty else { return [] }
+        let results = try await OffsetLookup(.earliest, in: source.client).results(of: outdated)
+        var starts: [TopicPartition: Offset] = [:]
+        for id in outdated {
+            if let start = try results[id]?.get() { starts[id] = Offset(start) }
+        }
+        return rules.unseenDeletions(reports, sourceStarts: starts)
     }
 
     /// Whether the source's brokers have lately written schemas or dead letters, which no ACL stops.

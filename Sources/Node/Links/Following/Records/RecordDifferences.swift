@@ -42,6 +42,19 @@ struct RecordDifferences {
         }
     }
 
+    /// Where the source has deleted records that a mirror still shows, without the mirror's knowing.
+    func unseenDeletions(
+        _ reports: [TopicPartition: MirrorReport],
+        sourceStarts: [TopicPartition: Offset]
+    ) -> [Difference] {
+        perTopic(.records, .waiting, effect: .differs) { id in
+            guard let report = reports[id], let start = sourceStarts[id],
+                max(report.start, report.sourceStart) < start
+            else { return nil }
+            return "\(id) starts at \(report.start) here, and at \(start) on the source"
+        }
+    }
+
     /// Where a mirror has records that the source has lost from its cache.
     func lostAtSource(_ reports: [TopicPartition: MirrorReport]) -> [Difference] {
         perTopic(.records, .decision, effect: .differs) { id in
