@@ -82,12 +82,8 @@ struct Drain: Sendable {
             (reports[$0]?.lastContact ?? 0) < promotion.startedAt
         }
         guard !outdated.isEmpty else { return [] }
-        let results = try await OffsetLookup(.earliest, in: source.client).results(of: outdated)
-        var starts: [TopicPartition: Offset] = [:]
-        for id in outdated {
-            if let start = try results[id]?.get() { starts[id] = Offset(start) }
-        }
-        return rules.unseenDeletions(reports, sourceStarts: starts)
+        let starts = try await OffsetLookup(.earliest, in: source.client).offsets(of: outdated)
+        return rules.unseenDeletions(reports, sourceStarts: starts.mapValues { Offset($0) })
     }
 
     /// Whether the source's brokers have lately written schemas or dead letters, which no ACL stops.
