@@ -60,6 +60,8 @@ class Topic:
         self.client = {
             "bootstrap.servers": cluster.bootstrap,
             "log_level": 0,
+            # Or the producer would create a deleted topic again when it loses a connection.
+            "allow.auto.create.topics": False,
             "reconnect.backoff.max.ms": 200,
             "retry.backoff.max.ms": 200,
         }
