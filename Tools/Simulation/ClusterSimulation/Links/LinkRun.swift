@@ -384,10 +384,10 @@ package final class LinkRun: @unchecked Sendable {
         if let old = source.shares {
             target.shares?.takeOver(from: old, ends: audit.ends, isPlanned: audit.isSeamless)
         }
-        // A source that starts from a copy of its disks cannot know which ids it has lost.
-        guard let old = source.registry, plan.setback != .oldDisks || !audit.isPlanned else {
-            return
-        }
+        // A source that starts from a copy of its disks cannot know which ids it has lost, and the
+        // target skips ids only if the registry's own topic has failed over.
+        let skipsIDs = audit.topics.contains { $0.topic.holdsSchemas && $0.result.isForced }
+        guard let old = source.registry, plan.setback != .oldDisks || skipsIDs else { return }
         target.registry?.takeOver(from: old, isPlanned: audit.isSeamless)
     }
 
