@@ -121,6 +121,65 @@ struct RecordTests {
         expectEqual(sequences, [0, 2, 4])
     }
 
+    /// Sends two records in batches of `batchRecords`; the broker gives `replies`, and then success.
+    private func sendLeavingOutOversized(
+        batchRecords: Int,
+        replies: [ErrorCode]
+    ) throws -> (code: ErrorCode?, offsets: [Int64?]) {
+        var replies = replies[...]
+        brokers.script = { $0.api == .produce ? produced(replies.popFirst() ?? .none) : nil }
+        return try brokers.run { cluster in
+            let producer = try await TopicProducer(topic: "t", codec: .none, in: cluster)
+            if batchRecords == 1 { producer.batchBytes = 1 }
+            var message = TopicProducer.Message(key: nil, value: ByteSlice("v"))
+            message.partition = 0
+            var code: ErrorCode?
+            do throws(ClientError) {
+                try await producer.send([message, message], oversized: .isLeftOut)
+            } catch {
+                code = error.code
+            }
+            return (code, producer.written.map(\.baseOffset))
+        }
+    }
+
+    @Test func `a record that is too large is left out`() throws {
+        let sent = try sendLeavingOutOversized(batchRecords: 1, replies: [.messageTooLarge])
+        expectEqual(sent.code, nil)
+        expectEqual(sent.offsets, [nil, 0])
+    }
+
+    /// The topic's limit was lowered after the first attempt.
+    ///
+    /// If that attempt was written, the leader would acknowledge the next record as its duplicate.
+    @Test(arguments: [1, 2])
+    func `the sequence of a record that may have been written is not given to another`(
+        batchRecords: Int
+    ) throws {
+        let sent = try sendLeavingOutOversized(
+            batchRecords: batchRecords,
+            replies: [.requestTimedOut] + Array(repeating: .messageTooLarge, count: batchRecords)
+        )
+        expectEqual(sent.code, .requestTimedOut)
+        expectEqual(sent.offsets, [])
+    }
+
+    @Test(arguments: [
+        ([ErrorCode.messageTooLarge], ErrorCode?.none),
+        ([.messageTooLarge, .outOfOrderSequenceNumber], .requestTimedOut),
+        ([.outOfOrderSequenceNumber], .outOfOrderSequenceNumber),
+    ])
+    func `a batch that was split after it was written fails with the error of that attempt`(
+        replies: [ErrorCode],
+        expected: ErrorCode?
+    ) throws {
+        let sent = try sendLeavingOutOversized(
+            batchRecords: 2,
+            replies: [.requestTimedOut] + replies
+        )
+        expectEqual(sent.code, expected)
+    }
+
     @Test(arguments: [ErrorCode.notEnoughReplicas, .messageTooLarge])
     func `an error that lasts ends the producer`(code: ErrorCode) {
         brokers.settings.retryTimeout = .seconds(1)

@@ -45,6 +45,8 @@ package final class TopicProducer {
         var batch: RecordBatch?
         var sequence: Int32 = 0
         var retry = RetryWindow()
+        /// The first attempt at `sequence` that has failed, and may be written nevertheless.
+        var unconfirmed: (recordCount: Int32, failure: ClientError)?
     }
 
     /// Kafka reports a topic as unknown while it creates it, and also if it never will.
@@ -129,14 +131,27 @@ package final class TopicProducer {
                     succeeded(partition)
                     continue
                 }
-                if oversized == .isLeftOut, failure.code == .messageTooLarge,
-                    lanes[partition]?.batch?.recordCount == 1
+                let lane = lanes[partition] ?? Lane()
+                let count = lane.batch?.recordCount
+                if oversized == .isLeftOut, failure.code == .messageTooLarge, count == 1 {
+                    if let earlier = lane.unconfirmed {
+                        // The topic's limit may have been lowered since that attempt. The leader
+                        // would then acknowledge the next records as its duplicate.
+                        fatal = fatal ?? earlier.failure
+                    } else {
+                        leaveOutFirst(of: partition, because: failure)
+                    }
+                } else if failure.code == .outOfOrderSequenceNumber,
+                    let earlier = lane.unconfirmed, earlier.recordCount != count
                 {
-                    leaveOutFirst(of: partition, because: failure)
+                    // The batch was written before it was split.
+                    fatal = fatal ?? earlier.failure
                 } else if allowsRetry(of: partition, after: failure) {
                     // A smaller batch needs neither a pause nor another leader.
                     if failure.code != .messageTooLarge {
                         (mustRetry, latestFailure) = (true, failure)
+                        lanes[partition]?.unconfirmed =
+                            lane.unconfirmed ?? count.map { ($0, failure) }
                     }
                 } else {
                     fatal = fatal ?? failure
