@@ -21,6 +21,7 @@ SINGLE_NODE = {
     "It expects one node, or topics with one replica.": [
         "test_a_created_topic_is_listed_and_described",
         "test_a_job_beyond_the_limit_of_a_call_is_whole_on_the_same_node",
+        "test_a_node_that_the_health_finds_down_is_not_listed_as_up",
         "test_a_transfer_to_the_leader_changes_nothing_and_to_others_is_refused",
         "test_an_idle_broker_is_small",
         "test_lists_brokers_and_topics",
@@ -44,6 +45,7 @@ SINGLE_NODE = {
         "test_a_key_that_nobody_set_has_the_default_as_its_source",
         "test_a_node_without_kerberos_does_not_load_the_library",
         "test_no_key_of_a_topic_is_read_only",
+        "test_pyiceberg_reads_every_value",
         "test_what_would_break_a_promise_is_refused[remote.storage.enable-true]",
     ],
 }
