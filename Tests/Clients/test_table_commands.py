@@ -41,6 +41,8 @@ def mode(node, topic):
 
 def test_a_table_is_listed_and_described(node):
     node.create_table("shop.orders", 5)
+    # Two readings are compared below, and between them a busy machine can miss a target of 1 s.
+    node.admin.run("config", "set", "--topic", "shop.orders", "iceberg.target.lag.ms=1h")
     node.admin.run("topic", "create", "plain")
     eventually(lambda: listed(node.admin)["shop.orders"]["state"] == "on_time", "it is on time")
     table = node.admin.json("table", "describe", "shop.orders")

@@ -161,7 +161,9 @@ extension TableWriter {
         if failure == nil, now - status.checkedAt > lag + Self.roundTimeout {
             failure = "its commit does not end; check the object store, and the other tables"
         }
-        let overdue = max(0, now - status.completeAt - lag).inMilliseconds
+        // A round begins at the tick nearest to its time, so even an idle table can be a tick late.
+        let excess = now - status.completeAt - lag
+        let overdue = excess > TableService.tick ? excess.inMilliseconds : 0
         return TableMonitor.Entry(
             topic: topic.name,
             writer: WriterReading(

@@ -66,7 +66,7 @@ final class TableWriter: @unchecked Sendable {
         }
     }
 
-    /// A round begins early enough to end within the target.
+    /// A round begins early enough to end at the target, give or take half a tick.
     private func isAppendDue(_ settings: TableSettings) -> Bool {
         guard let lastAppend else { return true }
         let lag = settings.lagMilliseconds.inNanoseconds

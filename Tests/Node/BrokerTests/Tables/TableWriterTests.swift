@@ -171,6 +171,24 @@ struct TableWriterTests {
         )
     }
 
+    /// Rounds begin at ticks, which these lags are no multiples of.
+    @Test(arguments: ["1150", "5110"])
+    func `a table whose writer keeps up is never overdue`(lag: String) throws {
+        let cluster = try makeCluster(1, ["iceberg.target.lag.ms": lag])
+        let reports = try unwrap(cluster[1].node).tables.reports
+        cluster.run(seconds: 2)
+        var delays: Set<Milliseconds?> = []
+        for _ in 0..<60 {
+            cluster.run(seconds: 1)
+            let image = cluster[1].image
+            let topic = try unwrap(image.topic(Self.topic))
+            let found = try cluster.nodes.perform { _ in await reports.describe([topic], in: image)
+            }
+            delays.insert(found.first?.writer?.overdueMilliseconds)
+        }
+        expectEqual(delays, [0])
+    }
+
     @Test func `a new writer counts the delay from the last commit`() throws {
         let cluster = try makeCluster(3)
         cluster.store.condition = .down
