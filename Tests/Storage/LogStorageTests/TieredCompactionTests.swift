@@ -139,6 +139,19 @@ struct TieredCompactionTests {
         expectTrue(!emptied.disk.paths.contains { $0.hasSuffix(".log") })
     }
 
+    @Test func `a download takes a batch once that two extents share`() async throws {
+        let group = try TieredReplicas()
+        group[0].append(CompactedLog.batch([("a", "1"), ("b", "1"), ("c", "1")]))
+        group[0].put("d", "1")
+        let (whole, copy) = (try group.storeTail(), try group.storeTail())
+        group.apply(whole)
+        group.apply(copy?.clamped(to: Offset(1)..<Offset(4)))
+        expectEqual(group.remote.extents.map(\.offsets.lowerBound), [0, 1])
+        let restored = try group.restore(manifest(of: group))
+        try await group.download(into: restored)
+        try expectEqual(restored.committed(), ["a=1", "b=1", "c=1", "d=1"])
+    }
+
     @Test func `a download goes on after a power cut at any change of the disk`() async throws {
         let group = try TieredReplicas()
         for number in 0..<6 {

@@ -44,16 +44,29 @@ struct ReplicaCopy {
     private func download(on shard: isolated PartitionShard) async -> ExtentReplacement? {
         guard !partition.usesCompaction else { return nil }
         let members = partition.replica.info.membership.members.map(\.node)
-        var download = RangeDownload(
+        let download = RangeDownload(
             PartitionReference(partition.id, groupID: partition.groupID),
             epochs: partition.log.epochs,
             marks: partition.log.cleaningMarks,
             from: members.filter { $0 != shard.nodeID }.sorted(),
             shard.localNode.repairPeers
         )
-        let end = extent.offsets.upperBound
-        let start = await firstOffset(in: download)
-        var (batches, next) = ([RecordBatch](), start)
+        let (start, batches) = await Self.kept(of: extent.offsets, by: download)
+        guard !partition.usesCompaction, let part = extent.clamped(to: start..<Offset.max) else {
+            return nil
+        }
+        return await storage.uploadWorker.run {
+            ExtentReplacement(of: [part], by: batches, cleanedThrough: part.cleanedThrough)
+        }
+    }
+
+    /// The first of the offsets that the peers have, and their batches from there on without a gap.
+    static func kept(
+        of offsets: Range<Offset>,
+        by download: RangeDownload
+    ) async -> (start: Offset, batches: [RecordBatch]) {
+        let (start, end) = (await firstOffset(of: offsets, in: download), offsets.upperBound)
+        var (download, batches, next) = (download, [RecordBatch](), start)
         while next < end, let piece = try? await download.piece(of: next..<end, within: .zero..<end)
         {
             for batch in piece.batches where batch.baseOffset <= next {
@@ -63,24 +76,23 @@ struct ReplicaCopy {
             // A replica that has a gap there lacks those records.
             if next < piece.nextOffset { break }
         }
-        guard !partition.usesCompaction, let part = extent.clamped(to: start..<end) else {
-            return nil
-        }
-        return await storage.uploadWorker.run { [batches] in
-            ExtentReplacement(of: [part], by: batches, cleanedThrough: part.cleanedThrough)
-        }
+        // If a peer has missed a probe, the search may have ended within a batch.
+        return (max(offsets.lowerBound, batches.first?.baseOffset ?? start), batches)
     }
 
-    /// The first offset of the extent that a peer has, or else its end; disks keep the newest.
-    private func firstOffset(in download: RangeDownload) async -> Offset {
+    /// The first of the offsets that a peer has, or else their end; disks keep the newest.
+    private static func firstOffset(
+        of offsets: Range<Offset>,
+        in download: RangeDownload
+    ) async -> Offset {
         func isKept(_ offset: Offset) async -> Bool {
             var probe = download
-            let bounds = Offset.zero..<extent.offsets.upperBound
+            let bounds = Offset.zero..<offsets.upperBound
             return (try? await probe.piece(of: offset..<offset + 1, within: bounds)) != nil
         }
-        var (low, high) = (extent.offsets.lowerBound, extent.offsets.upperBound - 1)
+        var (low, high) = (offsets.lowerBound, offsets.upperBound - 1)
         if await isKept(low) { return low }
-        guard await isKept(high) else { return extent.offsets.upperBound }
+        guard await isKept(high) else { return offsets.upperBound }
         while low + 1 < high {
             let middle = low + (high - low) / 2
             if await isKept(middle) { high = middle } else { low = middle }

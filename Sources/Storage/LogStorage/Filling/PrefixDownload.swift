@@ -101,10 +101,12 @@ package struct PrefixDownload<Host: CleaningHost> {
             let rewrite = log.beginPrepending(base..<end, created: created)
         else { throw CleaningInterrupted() }
         do {
-            var next = try await write(piece.batches, from: base, to: rewrite)
+            var next = try await write(piece.batches[...], from: base, to: rewrite)
             while piece.end < end {
                 piece = try await read(piece.end..<end)
-                next = try await write(piece.batches, from: next, to: rewrite)
+                // Releases up to 0.5.0 could split a batch between two extents, which both hold it.
+                let fresh = piece.batches.drop { $0.nextOffset <= next }
+                next = try await write(fresh, from: next, to: rewrite)
             }
             try await host.perform {
                 try rewrite.finish()
@@ -131,11 +133,11 @@ package struct PrefixDownload<Host: CleaningHost> {
 
     /// Returns the offset after the last batch written.
     private func write(
-        _ batches: [RecordBatch],
+        _ batches: ArraySlice<RecordBatch>,
         from start: Offset,
         to rewrite: SegmentRewrite
     ) async throws -> Offset {
-        var (next, rest) = (start, batches[...])
+        var (next, rest) = (start, batches)
         while !rest.isEmpty {
             var (step, bytes) = ([RecordBatch](), 0)
             while bytes < Self.stepBytes, let batch = rest.popFirst() {
