@@ -282,4 +282,30 @@ struct CoordinatorFailoverTests {
         try expectEqual(Self.heartbeat(late, member, generation), 0)
         try expectEqual(Self.committed(late), 7)
     }
+
+    @Test func `a snapshot that the disk damages before it is loaded comes again after a restart`()
+        throws
+    {
+        let cluster = try PartitionCluster(partition: Self.offsets)
+        let leader = try cluster.leader()
+        let late = try unwrap(cluster.followers(of: leader).last)
+        late.cutPower()
+        let (member, generation) = try Self.form(on: leader)
+        try expectEqual(Self.commit(leader, member, generation, offset: 7), 0)
+        try leader.flush()
+        late.disk.failure = { [unowned disk = late.disk] operation, path in
+            guard operation == .read, path.contains("/snapshot-") else { return nil }
+            disk.damage(path) { $0[RecordBatch.headerBytes] ^= 1 }
+            disk.failure = nil
+            return nil
+        }
+        try late.start()
+        cluster.run(5_000)
+        expectTrue(late.disk.failure == nil)
+        expectEqual(late.logEnd, 0)
+
+        late.cutPower()
+        try late.start()
+        try cluster.settle()
+    }
 }

@@ -49,8 +49,12 @@ final class SimulatedNode: MembershipObserver, @unchecked Sendable {
     private(set) var isWiped = false
     /// Whether the node has another node's or cluster's disk, on which it must not start.
     var isMisplaced = false
+    /// The acts that each node knew when this one last continued from an old copy of its disk.
+    var actsAtRollback: [UndoState]?
     /// Whether the node has continued from an old copy of its disk.
-    var isRolledBack = false
+    var isRolledBack: Bool { actsAtRollback != nil }
+    /// A replica that cannot load a received snapshot stays offline until the node restarts.
+    var incarnationWithDamagedSnapshot: Int?
     /// How often it has found its disk to be an old copy.
     private(set) var selfRestarts = 0
     /// It has learned that the cluster removed it.

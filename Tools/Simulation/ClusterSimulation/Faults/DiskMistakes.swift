@@ -149,7 +149,7 @@ final class DiskMistakes {
         // What a witness has written may not be synced yet.
         for other in world.nodes { other.disk.makeDurable(Self.generationPath) }
         narrate("node \(node.id) is killed, and started on an old copy of its disk", .oldDisks)
-        node.isRolledBack = true
+        node.actsAtRollback = world.nodes.map(\.image.undo)
         restart(node, on: copy)
     }
 

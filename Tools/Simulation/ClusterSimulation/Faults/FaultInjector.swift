@@ -528,7 +528,9 @@ final class FaultInjector {
     /// Whether the node's current process saw a disk failure, or runs below the newest feature
     /// level.
     func mustRestart(_ node: SimulatedNode) -> Bool {
-        node.isRunning && (failed[node.id] == node.incarnation || node.runningLevel < .newest)
+        let failures = [failed[node.id], node.incarnationWithDamagedSnapshot]
+        return node.isRunning
+            && (failures.contains(node.incarnation) || node.runningLevel < .newest)
     }
 
     /// Ends all faults.

@@ -1,4 +1,5 @@
 import ClusterMetadata
+import LogStorage
 import Platform
 import Simulator
 
@@ -93,8 +94,21 @@ final class FileDamage {
                 victims[Self.partition(of: path)] = node.id
                 world.noteDamage(on: node)
             }
+            if fault == .segmentDamage, Self.isInUninstalledSnapshot(path, on: node) {
+                node.incarnationWithDamagedSnapshot = node.incarnation
+            }
             narrate("\(path) of node \(node.id) \(Self.damage(path, on: node.disk, &generator))")
         }
+    }
+
+    /// Only of an internal topic, whose state is loaded from a snapshot before it is installed.
+    private static func isInUninstalledSnapshot(_ path: String, on node: SimulatedNode) -> Bool {
+        let name = partition(of: path)
+        guard name.hasPrefix("__"), path.contains("/snapshot-") else { return false }
+        let files = node.disk.copy(of: root + name + "/")
+        let directory = PartitionDirectory(path: root + name, files: files)
+        let installed = (try? Checkpoint.read(from: directory))?.snapshotIndex ?? 0
+        return !path.contains("/snapshot-\(installed)/")
     }
 
     private static func partition(of path: String) -> Substring {

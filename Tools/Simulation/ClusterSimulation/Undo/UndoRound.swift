@@ -44,6 +44,7 @@ final class UndoRound: @unchecked Sendable {
     /// The topic that has taken the name of the deleted one.
     private var successor: LedgerTopic?
     private var stage = Stage.kept
+    private var purgedActs: Set<Int64> = []
     /// By partition, the log starts that clients saw after the act.
     private var starts: [Int64]
     private var actedAt: Int64 = 0
@@ -353,6 +354,7 @@ final class UndoRound: @unchecked Sendable {
         try await topic.eventually(.wrongResponse, "has its act purged") {
             guard let acts = await acts() else { return "its acts are not listed" }
             isListed = isListed || !acts.isEmpty
+            purgedActs.formUnion(acts.compactMap { Int64($0.summary.id) })
             guard let act = acts.last(where: { $0.summary.state == .kept }) else {
                 return isListed || mayBeFinal ? nil : "it has no act"
             }
@@ -366,6 +368,14 @@ final class UndoRound: @unchecked Sendable {
     }
 
     // MARK: The end
+
+    /// Whether the node got an old copy of its disk after the purge had ended, which no purge reaches.
+    func wasPurgedBeforeRollback(of node: SimulatedNode) -> Bool {
+        guard !purgedActs.isEmpty, let known = node.actsAtRollback else { return false }
+        return known.contains { undo in
+            purgedActs.allSatisfy { $0 < undo.nextID && undo[$0] == nil }
+        }
+    }
 
     /// Checks every replica once the faults are healed; returns the values that must be erased.
     func audit() async throws(Abandoned) -> Set<String> {

@@ -124,8 +124,10 @@ final class UndoWorkload: @unchecked Sendable {
             while ended < Self.operators {
                 await world.clients.loops[0].sleep(nanoseconds: .milliseconds(100))
             }
-            var erased: Set<String> = []
-            for round in rounds { erased.formUnion((try? await round.audit()) ?? []) }
+            var erased: [String: UndoRound] = [:]
+            for round in rounds {
+                for value in (try? await round.audit()) ?? [] { erased[value] = round }
+            }
             checkErased(erased)
             isDone.isSet = true
         }
@@ -141,22 +143,22 @@ final class UndoWorkload: @unchecked Sendable {
         return world.violations.count == before
     }
 
-    private func checkErased(_ erased: Set<String>) {
+    private func checkErased(_ erased: [String: UndoRound]) {
         guard !erased.isEmpty else { return }
         CoverageMark.erasureChecked.hit()
-        func check(_ bytes: [UInt8], of location: @autoclosure () -> String) {
-            guard let name = UndoLedger.names(in: bytes).first(where: erased.contains) else {
-                return
-            }
+        func check(_ bytes: [UInt8], of location: @autoclosure () -> String, for due: Set<String>) {
+            guard let name = UndoLedger.names(in: bytes).first(where: due.contains) else { return }
             world.report(.purgedRecordKept, "\(location()) holds \(name)")
         }
         for node in world.nodes {
+            let due = Set(erased.filter { !$0.value.wasPurgedBeforeRollback(of: node) }.keys)
             for path in node.disk.paths {
-                check(node.disk.contents(path), of: "\(path) of node \(node.id)")
+                check(node.disk.contents(path), of: "\(path) of node \(node.id)", for: due)
             }
         }
+        let all = Set(erased.keys)
         for (key, bytes) in (world.bucket?.store.objects ?? [:]).sorted(by: { $0.key < $1.key }) {
-            check(bytes.array, of: "the object \(key)")
+            check(bytes.array, of: "the object \(key)", for: all)
         }
     }
 
