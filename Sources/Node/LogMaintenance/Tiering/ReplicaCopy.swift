@@ -11,6 +11,9 @@ import RaftRuntime
 ///
 /// A disk may have only some of them; the rest is then an extent of its own, for another attempt.
 struct ReplicaCopy {
+    /// A batch may reach beyond either end of its extent.
+    private static let anyOffsets = Offset.zero..<Offset.max
+
     let partition: Partition
     let extent: RemoteExtent
     let storage: NodeObjectStorage
@@ -67,7 +70,7 @@ struct ReplicaCopy {
     ) async -> (start: Offset, batches: [RecordBatch]) {
         let (start, end) = (await firstOffset(of: offsets, in: download), offsets.upperBound)
         var (download, batches, next) = (download, [RecordBatch](), start)
-        while next < end, let piece = try? await download.piece(of: next..<end, within: .zero..<end)
+        while next < end, let piece = try? await download.piece(of: next..<end, within: anyOffsets)
         {
             for batch in piece.batches where batch.baseOffset <= next {
                 batches.append(batch)
@@ -87,8 +90,7 @@ struct ReplicaCopy {
     ) async -> Offset {
         func isKept(_ offset: Offset) async -> Bool {
             var probe = download
-            let bounds = Offset.zero..<offsets.upperBound
-            return (try? await probe.piece(of: offset..<offset + 1, within: bounds)) != nil
+            return (try? await probe.piece(of: offset..<offset + 1, within: anyOffsets)) != nil
         }
         var (low, high) = (offsets.lowerBound, offsets.upperBound - 1)
         if await isKept(low) { return low }

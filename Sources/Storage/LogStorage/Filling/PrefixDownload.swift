@@ -10,7 +10,7 @@ package struct PrefixDownload<Host: CleaningHost> {
     /// Checked batches, and the offset up to which they account for the log.
     package typealias Piece = (batches: [RecordBatch], end: Offset)
 
-    /// A piece has a batch that overlaps its neighbour's, which no leader uploads.
+    /// Two different batches of the pieces overlap, which no leader uploads.
     package struct OverlappingBatch: Error, CustomStringConvertible {
         let offset: Offset
 

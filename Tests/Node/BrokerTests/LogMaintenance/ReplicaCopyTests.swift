@@ -32,10 +32,11 @@ struct ReplicaCopyTests {
         }
     }
 
-    /// The extent begins with the batch, or within it because the log starts there.
-    @Test(arguments: [4, 5] as [Int64])
-    func `a copy does not split a batch between two extents when a peer answers late`(
-        first: Int64
+    /// The batch has the offsets 4 to 7. An extent begins within it if the log starts there, and
+    /// ends within it if an earlier release has split it.
+    @Test(arguments: [4..<8, 5..<8, 4..<6] as [Range<Int64>])
+    func `a copy covers the extent's part of a batch, also when a peer answers late`(
+        extent: Range<Int64>
     ) async {
         var epochs = LeaderEpochs()
         epochs.append(LeaderEpoch(1), startingAt: .zero)
@@ -50,8 +51,9 @@ struct ReplicaCopyTests {
             from: [2],
             RepairPeers(calls: LatePeer(batch))
         )
-        let (start, batches) = await ReplicaCopy.kept(of: Offset(first)..<Offset(8), by: download)
-        expectEqual(start, Offset(first))
+        let offsets = Offset(extent.lowerBound)..<Offset(extent.upperBound)
+        let (start, batches) = await ReplicaCopy.kept(of: offsets, by: download)
+        expectEqual(start, offsets.lowerBound)
         expectEqual(batches, [batch])
     }
 }
