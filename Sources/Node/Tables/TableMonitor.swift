@@ -161,7 +161,7 @@ extension TableWriter {
         if failure == nil, now - status.checkedAt > lag + Self.roundTimeout {
             failure = "its commit does not end; check the object store, and the other tables"
         }
-        // A round begins at the tick nearest to its time, so even an idle table can be a tick late.
+        // A round begins at the tick nearest to its time, so less than a tick is no delay.
         let excess = now - status.completeAt - lag
         let overdue = excess > TableService.tick ? excess.inMilliseconds : 0
         return TableMonitor.Entry(
