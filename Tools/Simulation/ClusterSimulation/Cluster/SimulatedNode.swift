@@ -49,10 +49,10 @@ final class SimulatedNode: MembershipObserver, @unchecked Sendable {
     private(set) var isWiped = false
     /// Whether the node has another node's or cluster's disk, on which it must not start.
     var isMisplaced = false
-    /// The acts that each node knew when this one last continued from an old copy of its disk.
-    var actsAtRollback: [UndoState]?
+    /// The acts that each node knew when an old copy of this one's disk was made, and mounted.
+    var actsOfOldCopy: (made: [UndoState], mounted: [UndoState])?
     /// Whether the node has continued from an old copy of its disk.
-    var isRolledBack: Bool { actsAtRollback != nil }
+    var isRolledBack: Bool { actsOfOldCopy != nil }
     /// A replica that cannot load a received snapshot stays offline until the node restarts.
     var incarnationWithDamagedSnapshot: Int?
     /// How often it has found its disk to be an old copy.

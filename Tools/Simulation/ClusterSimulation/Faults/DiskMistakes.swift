@@ -11,7 +11,7 @@ final class DiskMistakes {
     private enum State {
         case idle
         /// A copy of the victim's disk waits until the other nodes have seen a later state.
-        case aging(SimulatedFileSystem)
+        case aging(SimulatedFileSystem, acts: [UndoState])
         case misplaced(SimulatedNode, ownDisk: SimulatedFileSystem)
         case twice(SimulatedNode, twin: SimulatedNode)
         case ended
@@ -64,7 +64,7 @@ final class DiskMistakes {
         guard case .idle = state, world.nodes.count > 2, isWhole else { return }
         switch mistake {
         case .oldDisks:
-            state = .aging(world.victim.disk.copy())
+            state = .aging(world.victim.disk.copy(), acts: world.nodes.map(\.image.undo))
             after(upTo: 1_500) { [self] in rollBack() }
         case .foreignDisks:
             guard !earlierDisks.isEmpty else { return }
@@ -131,7 +131,7 @@ final class DiskMistakes {
     /// Waits until peers have seen a later state, since the cluster cannot detect a copy that
     /// equals their view.
     private func rollBack() {
-        guard case .aging(let copy) = state else { return }
+        guard case .aging(let copy, let acts) = state else { return }
         let node = world.victim
         let copied = Self.record(on: copy)?.lineage.current.generation ?? 0
         let isWitnessed =
@@ -149,7 +149,7 @@ final class DiskMistakes {
         // What a witness has written may not be synced yet.
         for other in world.nodes { other.disk.makeDurable(Self.generationPath) }
         narrate("node \(node.id) is killed, and started on an old copy of its disk", .oldDisks)
-        node.actsAtRollback = world.nodes.map(\.image.undo)
+        node.actsOfOldCopy = (made: acts, mounted: world.nodes.map(\.image.undo))
         restart(node, on: copy)
     }
 

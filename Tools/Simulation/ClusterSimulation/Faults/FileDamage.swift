@@ -104,11 +104,18 @@ final class FileDamage {
     /// Only of an internal topic, whose state is loaded from a snapshot before it is installed.
     private static func isInUninstalledSnapshot(_ path: String, on node: SimulatedNode) -> Bool {
         let name = partition(of: path)
-        guard name.hasPrefix("__"), path.contains("/snapshot-") else { return false }
+        let folder = path.split(separator: "/").first { $0.hasPrefix("snapshot-") }
+        guard name.hasPrefix("__"),
+            let index = folder?.split(separator: "-").last.flatMap({ UInt64($0) })
+        else { return false }
         let files = node.disk.copy(of: root + name + "/")
         let directory = PartitionDirectory(path: root + name, files: files)
-        let installed = (try? Checkpoint.read(from: directory))?.snapshotIndex ?? 0
-        return !path.contains("/snapshot-\(installed)/")
+        guard
+            case .success(let checkpoint) = Result(catching: {
+                try Checkpoint.read(from: directory)
+            })
+        else { return false }
+        return index > checkpoint?.snapshotIndex ?? 0
     }
 
     private static func partition(of path: String) -> Substring {

@@ -369,12 +369,13 @@ final class UndoRound: @unchecked Sendable {
 
     // MARK: The end
 
-    /// Whether the node got an old copy of its disk after the purge had ended, which no purge reaches.
-    func wasPurgedBeforeRollback(of node: SimulatedNode) -> Bool {
-        guard !purgedActs.isEmpty, let known = node.actsAtRollback else { return false }
-        return known.contains { undo in
+    /// Whether the purge ended while a copy of the node's disk waited to be mounted, out of its reach.
+    func missedOldCopy(of node: SimulatedNode) -> Bool {
+        guard !purgedActs.isEmpty, let acts = node.actsOfOldCopy else { return false }
+        func hasEnded(in undo: UndoState) -> Bool {
             purgedActs.allSatisfy { $0 < undo.nextID && undo[$0] == nil }
         }
+        return !acts.made.contains(where: hasEnded) && acts.mounted.contains(where: hasEnded)
     }
 
     /// Checks every replica once the faults are healed; returns the values that must be erased.

@@ -151,7 +151,7 @@ final class UndoWorkload: @unchecked Sendable {
             world.report(.purgedRecordKept, "\(location()) holds \(name)")
         }
         for node in world.nodes {
-            let due = Set(erased.filter { !$0.value.wasPurgedBeforeRollback(of: node) }.keys)
+            let due = Set(erased.filter { !$0.value.missedOldCopy(of: node) }.keys)
             for path in node.disk.paths {
                 check(node.disk.contents(path), of: "\(path) of node \(node.id)", for: due)
             }
