@@ -376,12 +376,13 @@ spec:
                   return 0
               }
 
-              trap 'exit 0' TERM
+              # Bash 5.2 loses a trap that is due at a command substitution, so the shell with the trap only waits.
               while true; do
                   step || report Warning RolloutFailed "Cannot read the StatefulSet or its pods: $(failure)."
-                  sleep 3 &
-                  wait $!
-              done
+                  sleep 3
+              done &
+              trap 'kill $!; exit 0' TERM
+              wait $!
 ---
 apiVersion: apps/v1
 kind: StatefulSet

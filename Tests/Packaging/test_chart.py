@@ -457,3 +457,16 @@ def test_a_rollout_that_waits_for_its_own_pod_renews_its_event(scripts):
     scripts.roll_out(steps=5, podLabels={"an": "earlier release"})
     waiting = "Waiting until the Deployment kafka-rollout runs the pod of this change."
     assert scripts.removed == [] and scripts.events == [waiting] * 2
+
+
+def test_the_rollout_ends_at_a_signal_between_two_command_substitutions(tmp_path):
+    """Bash 5.2 cannot parse a trap at that moment, and goes on."""
+    stand_ins = """
+        read_stateful_set() { generation=1; }
+        field() { if mkdir sent 2>/dev/null; then kill $$; sleep 0.2; fi; }
+    """
+    script = stand_ins + (CHART / "files/rollout.sh").read_text()
+    done = subprocess.run(
+        ["bash", "-c", script], cwd=tmp_path, capture_output=True, text=True, timeout=20
+    )
+    assert (done.returncode, done.stderr) == (0, "")
