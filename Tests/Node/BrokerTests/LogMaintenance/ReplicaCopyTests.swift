@@ -32,10 +32,12 @@ struct ReplicaCopyTests {
         }
     }
 
-    /// The batch has the offsets 4 to 7. An extent begins within it if the log starts there, and
-    /// ends within it if an earlier release has split it.
+    /// The batch has the offsets 4 to 7.
+    ///
+    /// An extent begins within it if the log starts there, and ends within it if an earlier release
+    /// has split it.
     @Test(arguments: [4..<8, 5..<8, 4..<6] as [Range<Int64>])
-    func `a copy covers the extent's part of a batch, also when a peer answers late`(
+    func `a copy covers the extent's part of a batch, also when a peer responds late`(
         extent: Range<Int64>
     ) async {
         var epochs = LeaderEpochs()
