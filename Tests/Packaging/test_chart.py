@@ -376,7 +376,7 @@ class Scripts:
 
     def roll_out(self, steps=1, **values):
         """Ten minutes pass after each step."""
-        clock = f"sleep() {{ :; }}; wait() {{ ((SECONDS += 600, ++steps < {steps})) || exit 0; }}"
+        clock = f"sleep() {{ ((SECONDS += 600, ++steps < {steps})) || exit 0; }}"
         assert self.run("Deployment", f"steps=0; {clock}\n", **values) == 0
 
 

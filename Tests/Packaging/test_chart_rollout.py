@@ -97,8 +97,8 @@ class Release:
             found = self.plane.call(
                 "GET", f"/apis/apps/v1/namespaces/{self.namespace}/statefulsets/{name}")
             status = found["status"]
-            return (status["observedGeneration"] == found["metadata"]["generation"]
-                    and status.get("updatedReplicas") == status["availableReplicas"]
+            return (status.get("observedGeneration") == found["metadata"]["generation"]
+                    and status.get("updatedReplicas") == status.get("availableReplicas")
                     == found["spec"]["replicas"])
         eventually(is_complete, "all pods are up to date and available", 120)
 
